@@ -46,6 +46,13 @@ impl IdempotencyKey {
         ResponseCacheKey { id: self.id, fingerprint: self.fingerprint, window }
     }
 
+    /// Derives the id that all commands of a large bulk request share. It differs from the id of every step.
+    pub(crate) fn bulk_id(&self) -> RequestId {
+        let request_hash = Fingerprint::of("bulk", self.id.as_str().as_bytes()).to_u64();
+        RequestId::new(format!("{request_hash:016x}#{:016x}", self.fingerprint.to_u64()))
+            .expect("the derived id is short and printable")
+    }
+
     /// Proposes the command of a request that consists of a single command.
     pub(crate) async fn propose(&self, tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
         self.step(0).propose(tracker, command).await
@@ -68,6 +75,12 @@ impl IdempotencyKey {
 /// The idempotency key of one command of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StepKey(RequestKey);
+
+impl From<StepKey> for RequestKey {
+    fn from(key: StepKey) -> RequestKey {
+        key.0
+    }
+}
 
 impl StepKey {
     /// Returns the key in wire form, for a handler that parses it like a client's key.

@@ -4,10 +4,11 @@
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use prost::Message as _;
-use raftsman_domain::{JobSpec, OnConflict, Timestamp};
+use raftsman_domain::{JobSpec, OnConflict, RequestId, Timestamp};
 use raftsman_jobtracker::{CallerContext, Committed};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::planner::{Plan, PlanEffect, Trial, Work};
+use raftsman_state_machine::schema::bulk::InBulk;
 use raftsman_state_machine::schema::command::{Audited, Cancel, Guarded, JobOperation, JobRef, TriggerWith};
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::row::FinalState;
@@ -25,11 +26,17 @@ pub(crate) struct Planning<'a> {
     backend: &'a dyn Backend,
     pub(crate) is_dry_run: bool,
     plans: Mutex<Vec<Plan>>,
+    /// The large bulk request of which the command is a part.
+    bulk_request: Option<RequestId>,
 }
 
 impl<'a> Planning<'a> {
     pub(crate) fn new(backend: &'a dyn Backend, is_dry_run: bool) -> Planning<'a> {
-        Planning { backend, is_dry_run, plans: Mutex::default() }
+        Planning { backend, is_dry_run, plans: Mutex::default(), bulk_request: None }
+    }
+
+    pub(crate) fn in_bulk(self, bulk_request: Option<RequestId>) -> Planning<'a> {
+        Planning { bulk_request, ..self }
     }
 
     /// Returns a dry run on the same backend.
@@ -69,12 +76,19 @@ impl<'a> Planning<'a> {
                 reply: reply.original().clone(),
             }
         } else {
-            backend.commit(command).await?
+            self.commit_unplanned(command).await?
         };
         if !matches!(done.reply, Reply::Rejected(_)) {
             *self.plans.lock() = plans;
         }
         Ok(done)
+    }
+
+    fn commit_unplanned(&self, command: Command) -> BoxFuture<'_, Result<Committed, Status>> {
+        self.backend.commit(match self.bulk_request.clone() {
+            Some(request) => Command::InBulk(InBulk { request, inner: Box::new(command) }),
+            None => command,
+        })
     }
 
     /// Plain submits and the triggers of healthy periodic jobs are frequent and always start new work, so they are not planned.
@@ -160,7 +174,7 @@ impl Backend for Planning<'_> {
         if self.is_dry_run || self.may_warn(&command) {
             Box::pin(self.plan_and_commit(command))
         } else {
-            self.backend.commit(command)
+            self.commit_unplanned(command)
         }
     }
 }

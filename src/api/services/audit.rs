@@ -72,7 +72,9 @@ fn record(view: &AuditView) -> pb::AuditRecord {
         Principal::Anybody | Principal::Owner => (String::new(), pb::Role::Unspecified),
     };
     let task_id = match &row.event {
-        AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => job.task_id.to_string(),
+        AuditEvent::Job(job, _) | AuditEvent::BulkDetail(job, _) | AuditEvent::StepsRetried { job, .. } => {
+            job.task_id.to_string()
+        }
         _ => String::new(),
     };
     pb::AuditRecord {
@@ -95,7 +97,9 @@ fn record(view: &AuditView) -> pb::AuditRecord {
 /// Describes the result of an audited operation. Returns an empty string if the action's name is sufficient.
 fn outcome(event: &AuditEvent) -> String {
     match event {
-        AuditEvent::Job(_, event) => match event {
+        AuditEvent::Bulk(summary) if summary.count == 1 => "a bulk request changed 1 job or run".into(),
+        AuditEvent::Bulk(summary) => format!("a bulk request changed {} jobs or runs", summary.count),
+        AuditEvent::Job(_, event) | AuditEvent::BulkDetail(_, event) => match event {
             JobAuditEvent::Cancelled
             | JobAuditEvent::Suspended
             | JobAuditEvent::Resumed

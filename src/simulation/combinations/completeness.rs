@@ -114,6 +114,7 @@ pub(super) fn may_edit(command: &Command) -> bool {
         | C::PruneJobs(_) | C::TriggerWith(_) | C::SetTarget(_) | C::SetJobAlarms(_) | C::Emit(_)
         | C::RetrySteps(_) | C::TrackerOnlineWith(_) | C::ChangeGate(_) | C::SetCalendar(_)
         | C::StopWorkflow(_) | C::TrackerStopping(_) | C::ChangeScheduleSet(_) | C::Checkpoint(_) | C::Signal(_)
-        | C::RetryFromStart(_) | C::Conditional(_) | C::Overtake(_) | C::CancelWaiting(_) => false,
+        | C::RetryFromStart(_) | C::Conditional(_) | C::Overtake(_) | C::CancelWaiting(_)
+        | C::InBulk(_) | C::CancelJobs(_) => false,
     }
 }

@@ -15,6 +15,6 @@ pub(super) fn apply(change: &mut Change<'_>, audited: &Audited) -> Result<Reply,
         change.set_caller_token(id.clone());
     }
     let reply = super::apply(change, &audited.inner)?;
-    before.write(change, &audited.actor, &audited.inner, &reply);
+    before.write(change, &audited.actor, &audited.inner, &reply)?;
     Ok(reply)
 }

@@ -32,6 +32,7 @@ fn stored_response(reply: Reply) -> StoredReply {
         | Reply::Updated(_)
         | Reply::Applied(_)
         | Reply::Pruned(_)
+        | Reply::JobsCancelled(_)
         | Reply::Emitted(_)
         | Reply::Checkpointed(_)
         | Reply::Signalled(_)

@@ -8,6 +8,7 @@ pub(super) mod apply_jobs;
 mod audited;
 mod biz_log;
 mod cancel;
+mod cancel_jobs;
 mod cancel_waiting;
 mod change_gate;
 mod change_schedule_set;
@@ -78,6 +79,14 @@ fn route(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError>
         Command::Submit(submit) => submit::apply(change, submit),
         Command::Cancel(cancel) => cancel::apply(change, cancel),
         Command::CancelWaiting(it) => cancel_waiting::apply(change, it),
+        Command::CancelJobs(_) | Command::InBulk(_)
+            if !super::schema::level::Rule::BulkRequestsAreSummarized.applies_at(change.feature_level()) =>
+        {
+            Ok(Reply::Done)
+        }
+        Command::CancelJobs(it) => cancel_jobs::apply(change, it),
+        // The wrapper affects only the audit records.
+        Command::InBulk(part) => apply(change, &part.inner),
         Command::Terminate(terminate) => terminate::apply(change, terminate),
         Command::StopWorkflow(stop) => stop_workflow::apply(change, stop),
         Command::Retry(retry) => retry::apply(change, retry, Some(&StepChoices::default())),

@@ -5,6 +5,7 @@
 //!
 //! Both run at the newest feature level, unless the last byte of the input selects another one.
 
+mod bulk;
 mod job_sets;
 
 use bytes::Bytes;
@@ -145,6 +146,7 @@ impl KnownIds {
             | Reply::Checkpointed(_)
             | Reply::Signalled(_)
             | Reply::Swept(_)
+            | Reply::JobsCancelled(_)
             | Reply::Pruned(_)
             | Reply::Cancelled(_)
             | Reply::Terminating(_)
@@ -184,6 +186,7 @@ impl KnownIds {
             8..=10 => Command::Complete(Complete { results: source.up_to(3, |source| self.result(source)) }),
             11 => Command::Tick,
             12 => Command::Plan(Plan { jobs: source.up_to(2, |source| self.plan(source, at)) }),
+            13 if choice >= 110 => self.bulk_command(source, at),
             13 => Command::Cancel(Cancel {
                 request: self.request(source),
                 job: self.job_ref(source),

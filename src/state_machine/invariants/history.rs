@@ -134,9 +134,14 @@ pub(super) fn histories_add_up(tables: &Tables, rows: &AllRows, violations: &mut
     if events != tables.meta().node_events {
         violations.push(Violation::History("nodes", tables.meta().node_events, events));
     }
-    let range = tables.meta().audit;
-    if !rows.audit.keys().copied().eq(range.first..range.next) {
-        violations.push(Violation::History("audit", range.count(), rows.audit.len() as u64));
+    let (range, meta) = (tables.meta().audit, &tables.meta().extension);
+    let (records, details) = (rows.audit.len() as u64, rows.audit_details.len() as u64);
+    let is_in_range = rows.audit.keys().all(|number| (range.first..range.next).contains(number));
+    if !is_in_range || records + meta.audit_gaps != range.count() {
+        violations.push(Violation::History("audit", range.count().saturating_sub(meta.audit_gaps), records));
+    }
+    if details != meta.audit_details || rows.audit_details.range(..meta.audit_details_from).next().is_some() {
+        violations.push(Violation::History("audit details", meta.audit_details, details));
     }
     let mut last = BTreeMap::<(NodeType, &Option<NodeGroup>, &Identity), &NodeEventRow>::new();
     for event in rows.node_events.values() {

@@ -11,6 +11,7 @@ use raftsman_domain::{
 
 use super::{Violation, workflows};
 use crate::schema::alarm::AlarmRow;
+use crate::schema::audit::AuditEvent;
 use crate::schema::calendar::CalendarRow;
 use crate::schema::finished_index;
 use crate::schema::job_set::SetMemberRow;
@@ -53,6 +54,7 @@ pub(super) struct AllRows {
     pub(super) deleted: BTreeMap<JobId, NodeGroup>,
     pub(super) node_events: BTreeMap<Position, NodeEventRow>,
     pub(super) audit: BTreeMap<u64, Timestamp>,
+    pub(super) audit_details: BTreeSet<u64>,
     pub(super) log_ages: BTreeMap<(Position, RunId), LogAgeRow>,
     pub(super) kept: BTreeMap<RunId, KeptRow>,
     pub(super) stats: Vec<(Timestamp, Key)>,
@@ -151,7 +153,12 @@ impl AllRows {
             (Key::QueuedAlarm(rule, subject, _), Row::Alarm(row)) => {
                 self.queued_alarms.entry((rule, subject)).or_default().push(*row);
             }
-            (Key::Audit(number), Row::Audit(row)) => drop(self.audit.insert(number, row.at)),
+            (Key::Audit(number), Row::Audit(row)) => {
+                self.audit.insert(number, row.at);
+                if matches!(row.event, AuditEvent::BulkDetail(..)) {
+                    self.audit_details.insert(number);
+                }
+            }
             (Key::Token(id), Row::Token(row)) => drop(self.tokens.insert(id, row)),
             (Key::SetMember(group, task), Row::SetMember(row)) => {
                 drop(self.members.insert((group, task), *row))

@@ -2,8 +2,9 @@
 //! is written by the same command as the operation, so every change has a record and every record has a
 //! change. Records are retained up to an age and a count.
 //!
-//! Records are numbered consecutively, so the oldest one is found without a scan. A submit is recorded only
-//! if it replaces a job: there are too many others, and a job records its submitter.
+//! Records are numbered consecutively, so the oldest one is found without a scan. Only the details of bulk requests are
+//! purged out of order. A submit is recorded only if it replaces a job: there are too many others, and a job records its
+//! submitter.
 
 use raftsman_domain::{
     Actor, AlarmRule, AlarmSubject, AlarmTarget, CalendarName, GateName, Identity, JobId, JobSet, NodeGroup,
@@ -72,6 +73,20 @@ pub enum AuditEvent {
         change: MembershipChange,
         tasks: Vec<(NodeGroup, TaskId)>,
     },
+    /// The summary of a large bulk request.
+    Bulk(BulkSummary),
+    /// Like `Job`, for an operation that a summary counts.
+    BulkDetail(AuditedJob, JobAuditEvent),
+}
+
+/// What a large bulk request has changed so far.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct BulkSummary {
+    /// The event of the first job, which names the action.
+    pub first: JobAuditEvent,
+    /// `None` if the jobs are in several node groups.
+    pub node_group: Option<NodeGroup>,
+    pub count: u64,
 }
 
 /// The identifiers of a job at the time of the operation. The job may have been purged since.
@@ -194,6 +209,7 @@ pub struct AuditRange {
 }
 
 impl AuditRange {
+    /// The length of the range, which includes the gaps that purged details have left.
     pub fn count(self) -> u64 {
         self.next.saturating_sub(self.first)
     }
@@ -203,7 +219,9 @@ impl AuditEvent {
     /// Returns the audit action name, which is the CLI subcommand that performs the operation, if there is one.
     pub fn action_name(&self) -> &'static str {
         match self {
-            AuditEvent::Job(_, event) => match event {
+            AuditEvent::Job(_, event)
+            | AuditEvent::BulkDetail(_, event)
+            | AuditEvent::Bulk(BulkSummary { first: event, .. }) => match event {
                 JobAuditEvent::Cancelled | JobAuditEvent::CancelRequested => "job cancel",
                 JobAuditEvent::Terminated(_) | JobAuditEvent::Stopped(_) => "job terminate",
                 JobAuditEvent::Retried(_) => "job retry",
@@ -256,7 +274,10 @@ impl AuditEvent {
 
     pub fn node_group(&self) -> Option<&NodeGroup> {
         match self {
-            AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => Some(&job.node_group),
+            AuditEvent::Job(job, _)
+            | AuditEvent::BulkDetail(job, _)
+            | AuditEvent::StepsRetried { job, .. } => Some(&job.node_group),
+            AuditEvent::Bulk(summary) => summary.node_group.as_ref(),
             AuditEvent::Group(group, _)
             | AuditEvent::TaskTracker(group, ..)
             | AuditEvent::Gate(group, ..) => Some(group),
@@ -280,14 +301,19 @@ impl AuditEvent {
             AuditEvent::Job(
                 _,
                 JobAuditEvent::Terminated(run) | JobAuditEvent::Stopped(run) | JobAuditEvent::Dismissed(run),
-            ) => run.to_string(),
-            AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => job.id.to_string(),
+            )
+            | AuditEvent::BulkDetail(_, JobAuditEvent::Terminated(run) | JobAuditEvent::Dismissed(run)) => {
+                run.to_string()
+            }
+            AuditEvent::Job(job, _)
+            | AuditEvent::BulkDetail(job, _)
+            | AuditEvent::StepsRetried { job, .. } => job.id.to_string(),
             AuditEvent::Group(group, _) => group.to_string(),
             AuditEvent::TaskTracker(_, identity, _) => identity.to_string(),
             AuditEvent::Token(id, _) => id.to_string(),
             AuditEvent::Alarm(rule, None, _) => rule.to_string(),
             AuditEvent::Alarm(rule, Some(subject), _) => format!("{rule} {subject}"),
-            AuditEvent::Limits(_) => String::new(),
+            AuditEvent::Limits(_) | AuditEvent::Bulk(_) => String::new(),
             AuditEvent::Note(note) => note.node.clone(),
             AuditEvent::JobsApplied { set, .. }
             | AuditEvent::JobsPruned { set, .. }

@@ -17,6 +17,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
+use super::bulk::{CancelJobs, InBulk};
 use super::calendar::SetCalendar;
 use super::checkpoint::{Signal, WriteCheckpoint};
 use super::extension::{CompletionExtension, NotifiedExtension, OnlineExtension, PlanExtension};
@@ -106,6 +107,8 @@ pub enum Command {
     Conditional(Conditional),
     Overtake(Overtake),
     CancelWaiting(CancelWaiting),
+    InBulk(InBulk),
+    CancelJobs(CancelJobs),
 }
 
 /// The idempotency key by which a retry of a mutating request is recognised.
@@ -650,6 +653,7 @@ impl Command {
             Command::Deduplicated(Deduplicated { inner, .. })
             | Command::Audited(Audited { inner, .. })
             | Command::Conditional(Conditional { inner, .. })
+            | Command::InBulk(InBulk { inner, .. })
             | Command::Guarded(Guarded { inner, .. }) => inner.innermost(),
             plain => plain,
         }

@@ -169,6 +169,10 @@ command_table! {
     Overtake           91   URL_JOBS    No            Completion  Unneeded       No     No;
     // The API checks the node group that it names, and denies it to a token that is limited to some kinds.
     CancelWaiting      130  V0_1_3      No            Request     Wrapped        Yes    No;
+    // `InBulk` is audited if the command that it wraps is.
+    InBulk             180  V0_1_3      Yes           Request     OwnKey         No     No;
+    // It carries the scope of its caller, and leaves the other jobs alone.
+    CancelJobs         181  V0_1_3      No            Request     OwnKey         Yes    No;
 }
 
 /// The leader's admission queues, the most urgent first.
@@ -243,6 +247,7 @@ impl Command {
                 rules.max().unwrap_or(FIRST).max(notified.extension.level())
             }
             Command::Guarded(guarded) => guarded.inner.level(),
+            Command::InBulk(part) => part.inner.level(),
             Command::Retry(retry) => match retry.target {
                 RetryTarget::Unresolved(_) => EXTENSIONS,
                 RetryTarget::Run(_) | RetryTarget::LastDead(_) => FIRST,
@@ -283,6 +288,7 @@ impl Command {
         let key = match self {
             Command::Submit(it) => &it.request,
             Command::Cancel(it) => &it.request,
+            Command::CancelJobs(it) => &it.request,
             Command::Terminate(it) | Command::StopWorkflow(it) => &it.request,
             Command::Retry(it) | Command::RetryFromStart(it) => &it.request,
             Command::Signal(it) => &it.request,
@@ -303,6 +309,7 @@ impl Command {
             }
             Command::Audited(audited) => return audited.inner.request_key(),
             Command::Guarded(guarded) => return guarded.inner.request_key(),
+            Command::InBulk(part) => return part.inner.request_key(),
             Command::Conditional(conditional) => return conditional.inner.request_key(),
             _ => {
                 let deduplication = self.kind().properties().deduplication;
@@ -357,6 +364,7 @@ impl Command {
         match self {
             Command::Deduplicated(deduplicated) => deduplicated.inner.is_auditable(),
             Command::Guarded(guarded) => guarded.inner.is_auditable(),
+            Command::InBulk(part) => part.inner.is_auditable(),
             Command::Conditional(conditional) => conditional.inner.is_auditable(),
             // The JobTracker records a token's last use by itself.
             Command::SetToken(SetToken::Used(_)) => false,

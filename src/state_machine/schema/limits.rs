@@ -21,7 +21,7 @@ pub const BURST_DELAY_MAX: Millis = Millis::from_secs(30);
 pub use raftsman_domain::limits::CAPACITY_MAX;
 /// The maximum number of jobs in one `Submit`.
 pub const SUBMIT_JOBS_MAX: usize = 10_000;
-/// The maximum number of runs in one `CancelWaiting`. Other node groups wait for it only a few milliseconds.
+/// The maximum number of runs in one `CancelWaiting` or `CancelJobs`. Other node groups wait for it only a few milliseconds.
 pub const CANCEL_WAITING_MAX: usize = 512;
 /// The maximum number of jobs in one `Plan`.
 pub const PLAN_JOBS_MAX: usize = 512;

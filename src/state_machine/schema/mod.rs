@@ -5,6 +5,7 @@
 pub mod alarm;
 pub mod alarm_delivery;
 pub mod audit;
+pub mod bulk;
 pub mod checkpoint;
 pub mod codec;
 pub mod command;

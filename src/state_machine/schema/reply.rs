@@ -53,6 +53,8 @@ pub enum Reply {
     /// The signal was stored for this run.
     Signalled(RunId),
     Swept(SweepReply),
+    /// For each job of a `CancelJobs`, in request order, whether it was cancelled.
+    JobsCancelled(Vec<bool>),
 }
 
 impl Reply {

@@ -731,8 +731,11 @@ pub enum StoredReply {
     Pruned(Vec<bool>),
     /// This variant exists from feature level 16 on.
     Signalled(RunId),
-    /// This variant exists from feature level 19 on.
+    /// This variant and the following ones exist from feature level 19 on.
     Swept(SweepReply),
+    JobsCancelled(Vec<bool>),
+    /// Not a reply, but the number of the audit record that summarizes a large bulk request.
+    BulkSummary(u64),
 }
 
 /// A stored reply, keyed by client session and sequence number.

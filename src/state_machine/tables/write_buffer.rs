@@ -296,12 +296,14 @@ fn payload_bytes(row: &Row) -> usize {
         Row::SessionReply(row) => match &row.reply {
             crate::schema::row::StoredReply::Submitted(results) => results.len() * 16,
             crate::schema::row::StoredReply::Applied(results) => size_of_val(results.as_slice()),
-            crate::schema::row::StoredReply::Pruned(results) => results.len(),
+            crate::schema::row::StoredReply::Pruned(results)
+            | crate::schema::row::StoredReply::JobsCancelled(results) => results.len(),
             crate::schema::row::StoredReply::Cancelled(_)
             | crate::schema::row::StoredReply::Terminating(_)
             | crate::schema::row::StoredReply::Retried(_)
             | crate::schema::row::StoredReply::Signalled(_)
             | crate::schema::row::StoredReply::Swept(_)
+            | crate::schema::row::StoredReply::BulkSummary(_)
             | crate::schema::row::StoredReply::Operation(_)
             | crate::schema::row::StoredReply::Updated(_)
             | crate::schema::row::StoredReply::Rejected(_)

@@ -507,6 +507,8 @@ impl Model {
             Command::TrackerStopping(_) => unreachable!("the model has no sticky keys or broadcasts"),
             Command::Overtake(_) => unreachable!("the model has no bursts"),
             Command::CancelWaiting(it) => Reply::Swept(self.cancel_waiting(it)),
+            Command::CancelJobs(it) => self.deduplicate(&it.request, |model| model.cancel_jobs(&it.jobs)),
+            Command::InBulk(part) => self.command(&part.inner),
             Command::SetJobAlarms(_) => unreachable!("the model has no alarms about jobs"),
         }
     }

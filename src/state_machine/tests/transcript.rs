@@ -59,6 +59,7 @@ fn reply(reply: &Reply) -> String {
         Reply::Checkpointed(reply) => format!("{reply:?}"),
         Reply::Signalled(run) => format!("signalled {run}"),
         Reply::Swept(swept) => format!("{} cancelled", swept.cancelled),
+        Reply::JobsCancelled(results) => format!("cancelled {results:?}"),
         Reply::Pruned(results) => format!("pruned {results:?}"),
         Reply::Changed(true) => "switched".into(),
         Reply::Changed(false) => "as before".into(),

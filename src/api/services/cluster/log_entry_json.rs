@@ -161,6 +161,10 @@ fn command(command: &Command) -> Value {
             "expected_revision": update.expected_revision, "patch": update.patch.as_deref().map(patch),
             "reason": update.reason,
         }}),
+        Command::CancelJobs(args) => json!({"cancel_jobs": {
+            "request": request(&args.request), "jobs": Vec::from_iter(args.jobs.iter().map(text)),
+            "node_groups": args.scope.groups, "kinds": args.scope.kinds, "reason": args.reason,
+        }}),
         Command::CancelWaiting(args) => json!({"cancel_waiting": {
             "node_group": text(&args.node_group), "runs": runs(&args.runs), "reason": args.reason,
         }}),
@@ -236,30 +240,21 @@ fn command(command: &Command) -> Value {
             let (scope, script_kinds) = (&guarded.guard.scope, &guarded.guard.script_kinds);
             let guard =
                 json!({"node_groups": scope.groups, "kinds": scope.kinds, "script_kinds": script_kinds});
-            let mut operation = self::command(&guarded.inner);
-            let fields = operation
-                .as_object_mut()
-                .and_then(|operation| operation.values_mut().next()?.as_object_mut());
-            fields.map(|fields| fields.insert("guard".into(), guard));
-            operation
+            wrapped(&guarded.inner, "guard", guard)
         }
-        Command::Conditional(conditional) => {
-            let mut operation = self::command(&conditional.inner);
-            let fields = operation
-                .as_object_mut()
-                .and_then(|operation| operation.values_mut().next()?.as_object_mut());
-            fields.map(|fields| fields.insert("planned_run".into(), json!(text(conditional.planned_run))));
-            operation
-        }
-        Command::Audited(by) => {
-            let mut operation = self::command(&by.inner);
-            let fields = operation
-                .as_object_mut()
-                .and_then(|operation| operation.values_mut().next()?.as_object_mut());
-            fields.map(|fields| fields.insert("actor".into(), actor(&by.actor)));
-            operation
-        }
+        Command::Conditional(it) => wrapped(&it.inner, "planned_run", json!(text(it.planned_run))),
+        Command::InBulk(part) => wrapped(&part.inner, "bulk_request", json!(text(&part.request))),
+        Command::Audited(by) => wrapped(&by.inner, "actor", actor(&by.actor)),
     }
+}
+
+/// Exports a wrapper as one more field of the command that it wraps.
+fn wrapped(inner: &Command, name: &str, value: Value) -> Value {
+    let mut operation = command(inner);
+    let fields =
+        operation.as_object_mut().and_then(|operation| operation.values_mut().next()?.as_object_mut());
+    fields.map(|fields| fields.insert(name.into(), value));
+    operation
 }
 
 pub(super) fn retry(args: &Retry) -> Value {

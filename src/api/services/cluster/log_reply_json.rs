@@ -37,6 +37,7 @@ pub(super) fn reply(reply: &Reply) -> Value {
             json!({"applied": jobs.iter().map(log_job_set_json::applied_job).collect::<Vec<_>>()})
         }
         Reply::Pruned(removed) => json!({"pruned": removed}),
+        Reply::JobsCancelled(cancelled) => json!({"jobs_cancelled": cancelled}),
         Reply::Emitted(items) => json!({"emitted": items}),
         Reply::Checkpointed(reply) => super::log_checkpoint_json::checkpointed(reply),
         Reply::Signalled(run) => json!({"signalled": text(run)}),

@@ -1,5 +1,6 @@
 //! `JobService` and `SelectionService`: submit, read and manage jobs, one at a time or in bulk.
 
+mod bulk_cancel;
 pub(crate) mod bulk_guards;
 mod descendants;
 pub(crate) mod listing;

@@ -2,7 +2,7 @@
 //!
 //! A selection is a list of ids that the caller holds, so it survives leader changes and restarts. Each
 //! operation of a batch is the ordinary single-job call with its own derived request id. A retried batch
-//! therefore skips the completed operations and applies the rest.
+//! therefore skips the completed operations and applies the rest. A large cancel first takes the path of `bulk_cancel`.
 
 use std::time::Duration;
 
@@ -11,19 +11,23 @@ use raftsman_domain::{FieldError, JobId, RunId};
 use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::pb::selection_service_server::SelectionService;
 use raftsman_protocol::{Reason, RpcError, pb};
+use raftsman_state_machine::StateMachine;
 use raftsman_state_machine::planner::Plan;
+use raftsman_state_machine::schema::level::Rule;
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use super::service::parse_reason;
-use super::{bulk_guards, operations, selection};
+use super::{bulk_cancel, bulk_guards, operations, selection};
 use crate::common::backend::Backend;
 use crate::common::handler_support::{DEADLINE, invalid_argument};
 use crate::common::idempotency::{IdempotencyKey, StepKey};
 use crate::common::planning::{Planning, plan_field};
 
 /// The maximum number of operations in one request.
-const OPERATIONS_MAX: usize = 1_000;
+pub(super) const OPERATIONS_MAX: u32 = 1_000;
+/// A request with more ids than this is large: the audit log gets a summary of it, and may purge its other records early.
+const SMALL_REQUEST_MAX: usize = 100;
 /// The number of operations in flight: enough to share log entries, and few enough not to crowd out other
 /// requests.
 const IN_FLIGHT_MAX: usize = 256;
@@ -58,15 +62,30 @@ pub(crate) async fn act_on_jobs(
     }
     let parsed = IdempotencyKey::of(request.idempotency.take(), "act_on_jobs", &request)?;
     let deadline = Instant::now() + DEADLINE;
+    let is_large = request.ids.len() > SMALL_REQUEST_MAX
+        && !request.dry_run
+        && Rule::BulkRequestsAreSummarized.applies_at(tracker.with_state(StateMachine::feature_level));
+    let bulk_id = is_large.then(|| parsed.bulk_id());
+    let new_planning = || Planning::new(tracker, request.dry_run).in_bulk(bulk_id.clone());
     let item = |(number, id): (u32, &String)| {
         let item =
             Operation { action, id: id.clone(), reason: request.reason.clone(), step: parsed.step(number) };
-        let planning = Planning::new(tracker, request.dry_run);
+        let planning = new_planning();
         async move { item.run_with_retries(&planning, deadline).await.map(|result| (result, planning.plan_at(0))) }
     };
-    let operations: Vec<_> = (0..).zip(&request.ids).map(item).collect();
-    let results: Vec<(OperationResult, Option<Plan>)> =
-        stream::iter(operations).buffered(IN_FLIGHT_MAX).try_collect().await?;
+    let mut results: Vec<(OperationResult, Option<Plan>)> = Vec::new();
+    let mut operations: Vec<(u32, &String)> = (0..).zip(&request.ids).collect();
+    if is_large && action == pb::JobAct::Cancel {
+        // The first operation has the request's own id, so it finds out whether another request has used that id.
+        results.push(item(operations.remove(0)).await?);
+        let (planning, rest) = (new_planning(), &request.ids[1..]);
+        let cancelled =
+            bulk_cancel::cancel_waiting_jobs(&planning, &request, rest, &parsed, deadline).await?;
+        let left = operations.into_iter().zip(cancelled).filter(|(_, is_cancelled)| !is_cancelled);
+        operations = left.map(|(operation, _)| operation).collect();
+    }
+    let operations: Vec<_> = operations.into_iter().map(item).collect();
+    results.extend(stream::iter(operations).buffered(IN_FLIGHT_MAX).try_collect::<Vec<_>>().await?);
     let (mut rejected, mut all) = (Vec::new(), Plan::default());
     for (result, plan) in results {
         rejected.extend(result.err());
@@ -88,7 +107,7 @@ fn validate(request: &pb::ActOnJobsRequest) -> Result<pb::JobAct, Status> {
             "is missing or not supported by this JobTracker; give an action such as CANCEL",
         ));
     }
-    if request.ids.len() > OPERATIONS_MAX {
+    if request.ids.len() > OPERATIONS_MAX as usize {
         let problem =
             format!("has {} ids; at most {OPERATIONS_MAX} are allowed in one request", request.ids.len());
         problems.push(FieldError::new("ids", problem));
@@ -124,44 +143,35 @@ struct Operation {
 }
 
 impl Operation {
-    /// Runs the operation, and retries transient errors until the deadline. A leader change therefore only
-    /// delays it.
     async fn run_with_retries(
         self,
         tracker: &Planning<'_>,
         deadline: Instant,
     ) -> Result<OperationResult, Status> {
-        loop {
-            let rejected = |outcome: &str, message: &str| {
-                Err(pb::RefusedAct { id: self.id.clone(), outcome: outcome.into(), message: message.into() })
-            };
-            let rpc_error = match self.call(tracker).await {
-                Ok((true, _)) => return Ok(Ok(())),
-                Ok((false, bulk_guards::CORRECTED)) => {
-                    let message = "was corrected by a job file, which created a newer job; to run the old version, name \
-                                   the run in `raftsman job retry`";
-                    return Ok(rejected("ALREADY_RETRIED", message));
-                }
-                Ok((false, bulk_guards::BACKFILLED)) => {
-                    let message = "may have been backfilled at another time since its schedule changed; dismiss the run, \
-                                   or name it in `raftsman job retry`";
-                    return Ok(rejected(Reason::PreconditionFailed.as_str(), message));
-                }
-                Ok((false, outcome)) => return Ok(rejected(outcome, describe_outcome(outcome))),
-                Err(status) => RpcError::from(status),
-            };
-            if rpc_error.reason == Reason::JobNotFound {
-                // A scoped token gets this error where other tokens get the outcome.
-                return Ok(rejected("NOT_FOUND", describe_outcome("NOT_FOUND")));
+        let rejected = |outcome: &str, message: &str| {
+            Ok(Err(pb::RefusedAct { id: self.id.clone(), outcome: outcome.into(), message: message.into() }))
+        };
+        match until_deadline(deadline, || self.call(tracker)).await {
+            Ok((true, _)) => Ok(Ok(())),
+            Ok((false, bulk_guards::CORRECTED)) => {
+                let message = "was corrected by a job file, which created a newer job; to run the old version, name \
+                               the run in `raftsman job retry`";
+                rejected("ALREADY_RETRIED", message)
             }
-            let is_retryable = rpc_error.reason.is_retryable();
-            if rpc_error.reason == Reason::IdempotencyMismatch || is_retryable && Instant::now() >= deadline {
-                return Err(rpc_error.into());
+            Ok((false, bulk_guards::BACKFILLED)) => {
+                let message = "may have been backfilled at another time since its schedule changed; dismiss the run, \
+                               or name it in `raftsman job retry`";
+                rejected(Reason::PreconditionFailed.as_str(), message)
             }
-            if !is_retryable {
-                return Ok(rejected(rpc_error.reason.as_str(), &rpc_error.message));
+            Ok((false, outcome)) => rejected(outcome, describe_outcome(outcome)),
+            // A scoped token gets this error where other tokens get the outcome.
+            Err(error) if error.reason == Reason::JobNotFound => {
+                rejected("NOT_FOUND", describe_outcome("NOT_FOUND"))
             }
-            sleep(rpc_error.retry_after.unwrap_or(RETRY_DELAY)).await;
+            Err(error) if error.reason == Reason::IdempotencyMismatch || error.reason.is_retryable() => {
+                Err(error.into())
+            }
+            Err(error) => rejected(error.reason.as_str(), &error.message),
         }
     }
 
@@ -240,6 +250,20 @@ impl Operation {
             }
             pb::JobAct::Unspecified => unreachable!("validation rejects a missing action"),
         })
+    }
+}
+
+/// Makes a call, and retries transient errors until the deadline. A leader change therefore only delays it.
+pub(super) async fn until_deadline<T, Call: Future<Output = Result<T, Status>>>(
+    deadline: Instant,
+    call: impl Fn() -> Call,
+) -> Result<T, RpcError> {
+    loop {
+        let delay = match call().await.map_err(RpcError::from) {
+            Err(error) if error.reason.is_retryable() && Instant::now() < deadline => error.retry_after,
+            result => return result,
+        };
+        sleep(delay.unwrap_or(RETRY_DELAY)).await;
     }
 }
 

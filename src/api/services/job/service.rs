@@ -490,6 +490,7 @@ pub(crate) fn reply_error(done: &Committed) -> Status {
         | Reply::Updated(_)
         | Reply::Applied(_)
         | Reply::Pruned(_)
+        | Reply::JobsCancelled(_)
         | Reply::Changed(_)
         | Reply::Online(_)
         | Reply::Dispatched(_)

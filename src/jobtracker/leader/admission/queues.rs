@@ -66,6 +66,7 @@ pub fn weight(command: &Command) -> usize {
         }
         Command::Emit(emit) => emit.items.len() + steps(emit.steps.as_deref()),
         Command::PruneJobs(prune) => prune.tasks.len(),
+        Command::CancelJobs(cancel) => cancel.jobs.len(),
         Command::ChangeScheduleSet(change) => change.jobs.len(),
         Command::Complete(complete) => complete.results.len(),
         Command::BizLog(log) => log.lines.iter().map(|of| of.lines.len()).sum(),

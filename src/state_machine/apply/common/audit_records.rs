@@ -2,6 +2,7 @@
 
 use raftsman_domain::{Actor, JobId, JobSpec, NodeGroup, Principal};
 
+use super::bulk_audit;
 use crate::query::references::Declaration;
 use crate::schema::audit::{
     AuditEvent, AuditRow, AuditedJob, AuditedLimitChange, GroupAuditEvent, JobAuditEvent,
@@ -33,12 +34,7 @@ impl PendingAudit {
     ) -> Result<PendingAudit, BaseError> {
         let target = command.innermost().target_job();
         let id = target.map(|job| resolve_job(change, &job)).transpose()?.flatten();
-        let row = id.map(|id| change.job(id)).transpose()?.flatten();
-        let job = id.zip(row).map(|(id, row)| AuditedJob {
-            id,
-            node_group: row.spec.node_group.clone(),
-            task_id: row.spec.task_id.clone(),
-        });
+        let job = id.map(|id| audited_job(change, id)).transpose()?.flatten();
         Ok(PendingAudit { job, limits: *change.limits() })
     }
 
@@ -49,18 +45,28 @@ impl PendingAudit {
         actor: &Actor,
         command: &Command,
         reply: &Reply,
-    ) {
-        let command = command.innermost();
-        let Some(event) = self.event(change, command, reply) else { return };
+    ) -> Result<(), BaseError> {
+        let (bulk_request, command) = (command.bulk_request(), command.innermost());
+        let events = match (command, reply) {
+            (Command::CancelJobs(it), Reply::JobsCancelled(results)) => {
+                cancel_events(change, &it.jobs, results)?
+            }
+            _ => Vec::from_iter(self.event(change, command, reply)),
+        };
         let (signed_by, reason) = signer_and_reason(command);
-        let row = AuditRow {
-            at: change.now(),
+        let at = change.now();
+        let rows = events.into_iter().map(|event| AuditRow {
+            at,
             actor: actor.clone(),
             event,
             signed_by: signed_by.to_owned(),
             reason: reason.to_owned(),
-        };
-        append(change, row);
+        });
+        match bulk_request {
+            Some(request) => bulk_audit::write(change, request, rows.collect())?,
+            None => rows.for_each(|row| append(change, row)),
+        }
+        Ok(())
     }
 
     fn event(self, change: &Change<'_>, command: &Command, reply: &Reply) -> Option<AuditEvent> {
@@ -189,9 +195,31 @@ impl PendingAudit {
                 AuditEvent::Calendar(it.name.clone(), revision)
             }),
             Command::Note(note) => is_done.then(|| AuditEvent::Note(note.clone())),
-            Command::SetToken(SetToken::Used(_)) | commands_with!(audit, No) => None,
+            // `CancelJobs` has an event for each job.
+            Command::CancelJobs(_) | Command::SetToken(SetToken::Used(_)) | commands_with!(audit, No) => None,
         }
     }
+}
+
+fn audited_job(change: &Change<'_>, id: JobId) -> Result<Option<AuditedJob>, BaseError> {
+    let row = change.job(id)?;
+    Ok(row.map(|row| AuditedJob {
+        id,
+        node_group: row.spec.node_group.clone(),
+        task_id: row.spec.task_id.clone(),
+    }))
+}
+
+fn cancel_events(
+    change: &Change<'_>,
+    jobs: &[JobId],
+    results: &[bool],
+) -> Result<Vec<AuditEvent>, BaseError> {
+    let mut events = Vec::with_capacity(jobs.len());
+    for (id, _) in jobs.iter().zip(results).filter(|(_, is_cancelled)| **is_cancelled) {
+        events.extend(audited_job(change, *id)?.map(|job| AuditEvent::Job(job, JobAuditEvent::Cancelled)));
+    }
+    Ok(events)
 }
 
 /// The event on a job that the reply alone identifies.
@@ -271,7 +299,7 @@ pub(in crate::apply) fn write_declaration(
     append(change, AuditRow { at, actor, event, signed_by: String::new(), reason });
 }
 
-fn append(change: &mut Change<'_>, row: AuditRow) {
+pub(super) fn append(change: &mut Change<'_>, row: AuditRow) {
     let number = change.audit().next;
     change.audit().next += 1;
     change.put_new(Key::Audit(number), Row::Audit(Box::new(row)));
@@ -289,6 +317,7 @@ fn signer_and_reason(command: &Command) -> (&str, &str) {
     match command {
         Command::Cancel(it) => ("", &it.reason),
         Command::CancelWaiting(it) => ("", &it.reason),
+        Command::CancelJobs(it) => ("", &it.reason),
         Command::Terminate(it) | Command::StopWorkflow(it) => ("", &it.reason),
         Command::Retry(it) | Command::RetryFromStart(it) => ("", &it.reason),
         Command::RetrySteps(it) => ("", &it.retry.reason),

@@ -153,6 +153,8 @@ impl From<StoredReply> for Reply {
             StoredReply::Pruned(results) => Reply::Pruned(results),
             StoredReply::Signalled(run) => Reply::Signalled(run),
             StoredReply::Swept(reply) => Reply::Swept(reply),
+            StoredReply::JobsCancelled(results) => Reply::JobsCancelled(results),
+            StoredReply::BulkSummary(_) => Reply::Rejected(Rejection::RequestMismatch),
             StoredReply::Done => Reply::Done,
             StoredReply::Changed(changed) => Reply::Changed(changed),
             StoredReply::FeedbackMoved(count) => Reply::FeedbackMoved(count),

@@ -2,6 +2,7 @@
 
 pub(super) mod approver_guard;
 pub(super) mod audit_records;
+mod bulk_audit;
 pub(super) mod idempotency;
 pub(super) mod job_lookup;
 pub(super) mod planned_run;

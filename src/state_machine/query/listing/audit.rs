@@ -88,7 +88,9 @@ fn has_target(event: &AuditEvent, target: &str) -> bool {
     use crate::schema::audit::TokenAuditEvent::{Created, CreatedWithRoles, Revoked};
     event.target() == target
         || match event {
-            AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => {
+            AuditEvent::Job(job, _)
+            | AuditEvent::BulkDetail(job, _)
+            | AuditEvent::StepsRetried { job, .. } => {
                 job.id.to_string() == target || job.task_id.as_str() == target
             }
             AuditEvent::Token(_, Created { name, .. } | CreatedWithRoles { name, .. } | Revoked { name }) => {
@@ -109,6 +111,7 @@ fn has_target(event: &AuditEvent, target: &str) -> bool {
             | AuditEvent::Calendar(..)
             | AuditEvent::TaskTracker(..)
             | AuditEvent::Limits(_)
+            | AuditEvent::Bulk(_)
             | AuditEvent::Note(_) => false,
         }
 }

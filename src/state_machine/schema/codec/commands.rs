@@ -8,6 +8,7 @@ use raftsman_domain::{Actor, RequestId, RunId, SecretParams};
 use super::extension_block::{frame_tag, put_extended};
 use super::frame::{Frame, Sink, put_frame, put_frame_v2};
 use super::{CodecError, decode_command, encode_command};
+use crate::schema::bulk::InBulk;
 use crate::schema::command::{
     Audited, Command, Complete, Conditional, Deduplicated, Fingerprint, Guarded, Plan, SetLimits, Update,
 };
@@ -27,6 +28,10 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::Submit(c) => put_extended(out, c, |out| put_frame(out, tag, c, &c.jobs)),
         Command::Cancel(c) => put_frame(out, tag, c, &[]),
         Command::CancelWaiting(c) => put_frame(out, tag, c, &[]),
+        Command::CancelJobs(c) => put_frame(out, tag, c, &[]),
+        Command::InBulk(InBulk { request, inner }) => {
+            put_frame(out, tag, &(request, encode_command(inner)), &[])
+        }
         Command::Terminate(c) | Command::StopWorkflow(c) => put_frame(out, tag, c, &[]),
         Command::Retry(c) => put_frame(out, tag, c, &[]),
         Command::Dismiss(c) => put_frame(out, tag, c, &[]),
@@ -227,11 +232,24 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result
         Kind::RetryFromStart => Command::RetryFromStart(frame.body()?),
         Kind::Overtake => Command::Overtake(frame.body()?),
         Kind::CancelWaiting => Command::CancelWaiting(frame.body()?),
+        Kind::CancelJobs => Command::CancelJobs(frame.body()?),
+        Kind::InBulk => Command::InBulk(take_in_bulk(frame)?),
         Kind::TrackerStopping => Command::TrackerStopping(frame.body()?),
         Kind::TrackerOnlineWith => Command::TrackerOnlineWith(frame.extended(Frame::body)?),
         Kind::ChangeGate => Command::ChangeGate(frame.body()?),
         Kind::SetCalendar => Command::SetCalendar(frame.extended(Frame::body)?),
     })
+}
+
+fn take_in_bulk(frame: Frame<'_>) -> Result<InBulk, CodecError> {
+    let tag = frame.tag;
+    let (request, inner): (RequestId, Bytes) = frame.body()?;
+    let outer = [Kind::InBulk, Kind::Guarded, Kind::Audited, Kind::Deduplicated];
+    // Checked before decoding, which bounds the depth of the recursion.
+    if frame_tag(&inner)?.and_then(Kind::from_tag).is_some_and(|inner| outer.contains(&inner)) {
+        return Err(CodecError::Body { tag, problem: "a bulk wrapper around another wrapper".into() });
+    }
+    Ok(InBulk { request, inner: Box::new(decode_command(inner)?) })
 }
 
 fn take_limits(frame: Frame<'_>) -> Result<SetLimits, CodecError> {

@@ -80,6 +80,7 @@ mod reply_tag {
     pub(super) const CHECKPOINTED: u8 = 82;
     pub(super) const SIGNALLED: u8 = 83;
     pub(super) const SWEPT: u8 = 130;
+    pub(super) const JOBS_CANCELLED: u8 = 181;
 }
 
 /// The body of a row of a tree. These rows share one table, so the body names the variant.
@@ -202,6 +203,7 @@ pub fn encode_reply(reply: &Reply) -> Bytes {
         Reply::Checkpointed(r) => put_frame(&mut out, t::CHECKPOINTED, r, &[]),
         Reply::Signalled(r) => put_frame(&mut out, t::SIGNALLED, r, &[]),
         Reply::Swept(r) => put_frame(&mut out, t::SWEPT, r, &[]),
+        Reply::JobsCancelled(r) => put_frame(&mut out, t::JOBS_CANCELLED, r, &[]),
         Reply::Duplicate(first) => put_frame(&mut out, t::DUPLICATE, &encode_reply(first), &[]),
     }
     out.freeze()
@@ -234,6 +236,7 @@ pub fn decode_reply(bytes: Bytes) -> Result<Reply, CodecError> {
         t::CHECKPOINTED => Reply::Checkpointed(frame.body()?),
         t::SIGNALLED => Reply::Signalled(frame.body()?),
         t::SWEPT => Reply::Swept(frame.body()?),
+        t::JOBS_CANCELLED => Reply::JobsCancelled(frame.body()?),
         t::DUPLICATE => match decode_reply(frame.body()?)? {
             Reply::Duplicate(_) => {
                 return Err(CodecError::Body {

@@ -1,6 +1,8 @@
-//! Tests of cancelling a node group's waiting jobs, and of reading a log after a cursor.
+//! Tests of bulk requests, of cancelling a node group's waiting jobs, and of reading a log.
 
+mod bulk;
 mod cancel_waiting;
+mod log_costs;
 mod new_lines;
 
 use raftsman_domain::{JobSpec, Millis, RepeatSchedule, RunId, Schedule};

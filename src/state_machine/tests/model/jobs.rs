@@ -328,6 +328,22 @@ impl Model {
         SweepReply { cancelled, next: sweep.next }
     }
 
+    pub(super) fn cancel_jobs(&mut self, ids: &[JobId]) -> crate::Reply {
+        let cancel = |id: &JobId| {
+            let is_as_submitted =
+                |job: &&Job| !job.spec.is_periodic() && job.revision == 1 && job.next_number == 1;
+            let run = self.jobs.get(id).filter(is_as_submitted).and_then(|job| job.runs.get(&0));
+            let is_waiting =
+                run.is_some_and(|run| run.executions == 0 && !matches!(run.state, State::Ended(..)));
+            if is_waiting {
+                self.cancel(&JobRef::Id(*id));
+                self.coverage("cancelled in bulk");
+            }
+            is_waiting
+        };
+        crate::Reply::JobsCancelled(ids.iter().map(cancel).collect())
+    }
+
     pub(super) fn find_job(&self, job: &JobRef) -> Option<JobId> {
         let id = match job {
             JobRef::Id(job) => Some(*job),

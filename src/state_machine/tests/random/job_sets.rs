@@ -18,6 +18,7 @@ use crate::{Key, Reply};
 
 const REQUIRED_CASES: &[(&str, u64)] = &[
     ("cancelled while waiting", 10),
+    ("cancelled in bulk", 10),
     ("apply created", 50),
     ("apply updated", 30),
     ("apply unchanged", 30),

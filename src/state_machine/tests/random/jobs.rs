@@ -9,6 +9,7 @@ use raftsman_domain::{
 };
 
 use super::{Mix, Simulation, group};
+use crate::schema::bulk::CancelJobs;
 use crate::schema::command::{
     Cancel, CancelWaiting, Command, JobOperation, JobRef, Retry, RetryTarget, Submit, Terminate, Update,
 };
@@ -146,7 +147,12 @@ impl Simulation {
     }
 
     pub(super) fn cancel(&mut self) -> Command {
-        if self.setup.mix >= Mix::JobSets && self.level >= V0_1_3 && self.rng.one_in(5) {
+        if self.setup.mix >= Mix::JobSets && self.level >= V0_1_3 && self.rng.one_in(3) {
+            if self.rng.one_in(2) {
+                let (request, jobs) = (self.request(), (0..4).map(|_| self.job()).collect());
+                let scope = raftsman_domain::Scope::default();
+                return Command::CancelJobs(CancelJobs { request, jobs, scope, reason: String::new() });
+            }
             // The runs are in any state and group, as if they had changed since the sweep read them.
             let runs = (0..4).map(|_| RunId { job: self.job(), number: self.rng.below(2) }).collect();
             let (node_group, began) = (group(&mut self.rng), self.model.now + Millis::from_secs(1 << 30));

@@ -262,6 +262,8 @@ fn aborted_job(command: &Command) -> Option<JobId> {
         | C::Tick
         | C::Overtake(_)
         | C::CancelWaiting(_)
+        | C::CancelJobs(_)
+        | C::InBulk(_)
         | C::BizLog(_)
         | C::Expire
         | C::Purge(_)

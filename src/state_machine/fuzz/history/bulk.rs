@@ -1,0 +1,38 @@
+//! Generates the commands that act on many jobs.
+
+use raftsman_domain::{Actor, JobId, Principal, RequestId, Scope, Timestamp};
+
+use super::{KnownIds, group};
+use crate::Command;
+use crate::fuzz::Source;
+use crate::schema::bulk::{CancelJobs, InBulk};
+use crate::schema::command::{Audited, CancelWaiting};
+
+impl KnownIds {
+    pub(super) fn bulk_command(&self, source: &mut Source<'_>, at: u64) -> Command {
+        let reason = String::new();
+        let inner = match source.byte() % 4 {
+            0 => {
+                let (node_group, runs) = (group(source), self.some_runs(source));
+                let began = Timestamp::from_millis(at.saturating_sub(source.number()));
+                return Command::CancelWaiting(CancelWaiting { node_group, runs, began, next: None, reason });
+            }
+            1 => {
+                let choice = source.byte();
+                self.job_command(source, choice)
+            }
+            _ => Command::CancelJobs(CancelJobs {
+                request: self.request(source),
+                jobs: source.up_to(4, |source| source.known_or(&self.jobs, JobId::from_u64)),
+                scope: Scope { groups: source.up_to(1, group), ..Scope::default() },
+                reason,
+            }),
+        };
+        // One of the ids is also that of ordinary requests.
+        let request = RequestId::new(source.pick(&["b1", "b2", "r1"])).expect("the request id is valid");
+        let who = if source.byte() < 240 { Principal::Owner } else { Principal::Anybody };
+        let actor = Actor { who, from: String::new() };
+        let inner = Box::new(Command::InBulk(InBulk { request, inner: Box::new(inner) }));
+        Command::Audited(Audited { actor, inner })
+    }
+}
