@@ -128,10 +128,10 @@ class Cluster:
         """Runs a `raftsman` command against this cluster, and returns its JSON output."""
         return json.loads(self.output(*words))
 
-    def output(self, *words: object) -> str:
+    def output(self, *words: object, timeout_seconds: float = COMMAND_TIMEOUT_SECONDS) -> str:
         """Like `command`, but returns the output as text."""
         options = ("--addr", self.addresses, "--request-timeout", "120s", "--output", "json")
-        return run(self.binary, *options, *words, timeout_seconds=COMMAND_TIMEOUT_SECONDS, env=self._environment)
+        return run(self.binary, *options, *words, timeout_seconds=timeout_seconds, env=self._environment)
 
     def call(self, path: str, body: object = None) -> Any:
         """Calls the HTTP API of the first node. A call with a body is a POST."""
