@@ -66,7 +66,7 @@ const PAGES: &[Page] = pages! {
     "security" "operations/security" + "reference/access" "TLS, API tokens and roles"
     "single-sign-on" "operations/single-sign-on" + "reference/access" "logging in to the console through OpenID Connect or a proxy"
     "tasktracker" "guides/tasktracker" + "reference/workers" "running jobs as scripts or HTTP requests; fencing tokens"
-    "troubleshooting" "operations/on-call" "causes and fixes, by symptom"
+    "troubleshooting" "operations/on-call" + "reference/troubleshooting" "causes and fixes, by symptom"
     "upgrades" "operations/upgrades" "rolling upgrades and rollbacks"
     "workflows" "guides/workflows" + "reference/workflows" "steps, fan-outs, shards, approvals and backfills"
 };
