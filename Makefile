@@ -13,7 +13,8 @@ STATIC := scripts/build/with-static-rocksdb.sh
 BUILD_RELEASE := $(STATIC) cargo build -p raftsman --features server --release --config scripts/build/quick-build.toml
 DEBUG := $(CARGO_TARGET_DIR)/debug
 DIST := "$(CARGO_TARGET_DIR)/pgo/raftsman"
-PACKAGED = $(if $(RELEASE),$(RAFTSMAN),$(DIST))
+PACKAGED = $(or $(BINARY),$(if $(RELEASE),$(RAFTSMAN),$(DIST)))
+BUILD_PACKAGED = $(if $(BINARY),,$(if $(RELEASE),build,dist))
 GENERATOR := cargo run --quiet --locked --manifest-path proto/generator/Cargo.toml --
 PREFIX ?= /usr/local
 RAFTSMAN := "$(CARGO_TARGET_DIR)/release/raftsman"
@@ -39,7 +40,7 @@ unexport MAKEFLAGS
 .PHONY: help help-all
 .PHONY: dev demo build test test-rest lint fix install setup
 .PHONY: proto docs package release
-.PHONY: test-all test-image advisories check-targets
+.PHONY: test-all rehearse advisories check-targets
 .PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-celery test-celery-upstream test-examples test-http-calls test-upgrade test-package test-containers test-monitoring test-git long
 .PHONY: jepsen jepsen-long jepsen-coverage simulation liveness test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench
@@ -101,6 +102,7 @@ lint: clippy ## check formatting, lints, generated code, dependencies, the proto
 	scripts/lint/lint-console.sh
 	scripts/lint/lint-sdk.sh
 	scripts/test/planted-patches.sh --check
+	packaging/rehearse.sh --quick
 
 fix: setup proto ## format, apply clippy's fixes, and update generated code and snapshots
 	cargo clippy --fix --allow-dirty --allow-staged --all-targets
@@ -127,7 +129,7 @@ test-upgrade: $(if $(BINARY),,build) jst ## check compatibility with the release
 	tests/released/test-upgrade.sh $(or $(BINARY),$(RAFTSMAN)) "$(DEBUG)/jst" $(PARTS)
 
 # The parts run one at a time, and a failure does not stop the later ones.
-LONG_CHECKS := test-slow test-upgrade-all test-sdk test-celery test-examples test-console test-package test-containers test-image \
+LONG_CHECKS := test-slow test-upgrade-all test-sdk test-celery test-examples test-console test-package test-containers rehearse \
 	test-http-calls test-monitoring fuzz-http test-damage jepsen-clusters jepsen-coverage failpoints
 test-all: build ## run the checks that do not fit into .ci/run; needs root
 	$(MAKE) --keep-going -o build $(LONG_CHECKS) RELEASE=1 RUNS=20
@@ -139,11 +141,14 @@ bench: ## run a benchmark of benches/README.md, or list them (NAME=, ARGS=, BINA
 
 ##@ Packaging
 
-package: $(if $(RELEASE),build,dist) ## build a Debian package and an archive (RELEASE=1: from the binary of `make build`)
+package: $(BUILD_PACKAGED) ## build a Debian package and an archive (RELEASE=1: from the binary of `make build`; BINARY=)
 	$(if $(RELEASE),LEVEL=1) packaging/build.sh $(PACKAGED) "$(CARGO_TARGET_DIR)/package"
 
-release: $(if $(RELEASE),build,dist) ## build those, the SDK packages and a wheel with the binary into target/package, with checksums (RELEASE=1)
+release: $(BUILD_PACKAGED) ## build those, the SDK packages and a wheel with the binary into target/package, with checksums (RELEASE=1, BINARY=)
 	$(if $(RELEASE),LEVEL=1) packaging/release.sh $(PACKAGED) "$(CARGO_TARGET_DIR)/package"
+
+rehearse: $(if $(BINARY),,build) ## publish the last commit to registries on loopback, and run a job with each package; needs root (BINARY=, PARTS="npm go")
+	packaging/rehearse.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
 
 ##@ More tests (times exclude the build)
 
@@ -168,15 +173,11 @@ test-http-calls: $(if $(BINARY),,build) ## verify signed calls with the Standard
 test-upgrade-all: PARTS := all
 test-upgrade-all: test-upgrade ## run `make test-upgrade` against all releases; needs root
 
-test-package: release ## run a job from the wheel, and replace cron and form a cluster with the package in a minimal Debian; 6 min, needs root (RELEASE=1)
-	packaging/test-release.sh "$(CARGO_TARGET_DIR)/package"
-	packaging/test.sh "$(CARGO_TARGET_DIR)"/package/*.deb
+test-package: package ## replace cron and form a cluster with the package in a minimal Debian; 6 min, needs root (RELEASE=1, BINARY=)
+	packaging/test.sh "$$(ls -t "$(CARGO_TARGET_DIR)"/package/*.deb | head -n 1)"
 
 test-containers: $(if $(BINARY),,build) ## check the Dockerfile, compose files and Helm chart; 2 min (BINARY=)
 	scripts/test/test-containers.sh $(or $(BINARY),$(RAFTSMAN))
-
-test-image: $(if $(BINARY),,build) ## build the Dockerfile with buildah and run a job in the image; needs root (BINARY=)
-	scripts/test/test-image.sh $(or $(BINARY),$(RAFTSMAN))
 
 test-monitoring: $(if $(BINARY),,build) ## check the alert rules and dashboard against Prometheus; 1 min (BINARY=)
 	scripts/test/test-monitoring.sh $(or $(BINARY),$(RAFTSMAN))

@@ -30,6 +30,7 @@ strip "$root/usr/bin/$name"
 ./share.sh "$root/usr/bin/$name" "$root/usr/share"
 gzip -9n "$root"/usr/share/man/man1/*
 install -D -m 644 -t "$root/usr/share/doc/$name" ../LICENSE
+./notices.py > "$root/usr/share/doc/$name/THIRD-PARTY-NOTICES.txt"
 install -D -m 644 -t "$root/usr/lib/systemd/system" ./*.service
 install -D -m 644 -t "$root/etc/$name" tasktracker.conf
 "$root/usr/bin/$name" config init > "$root/etc/$name/$name.toml"
@@ -55,6 +56,9 @@ architecture=$(dpkg --print-architecture)
 # It needs the users and paths of the package, so the archive does not have it.
 install -m 755 raftsman-setup "$root/usr/bin"
 install -D -m 644 needrestart.conf "$root/etc/needrestart/conf.d/$name.conf"
+# Debian keeps all licences in this file, which is the only documentation that its slim images do not delete.
+rm "$root/usr/share/doc/$name"/*
+./notices.py --debian > "$root/usr/share/doc/$name/copyright"
 mkdir "$root/DEBIAN"
 cp debian/* "$root/DEBIAN"
 (cd "$root" && find etc -type f -printf '/%p\n' | sort) > "$root/DEBIAN/conffiles"
@@ -64,10 +68,13 @@ Version: $version
 Architecture: $architecture
 Section: admin
 Priority: optional
-Maintainer: ${DEBFULLNAME:-$name} <${DEBEMAIL:-root@localhost}>
+Maintainer: ${DEBFULLNAME:-$(repository_owner)} <${DEBEMAIL:-root@localhost}>
 Installed-Size: $(du -sk --exclude=DEBIAN "$root" | cut -f 1)
 Depends: $needs, adduser
 Recommends: ca-certificates
+Homepage: $(cargo_field repository)
 Description: $description
+ This package contains the JobTracker, the TaskTracker and the command line,
+ with their systemd units.
 CONTROL
 dpkg-deb --root-owner-group -z"${LEVEL:-6}" --build "$root" "$out/${name}_${version}_$architecture.deb" >&2

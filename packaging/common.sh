@@ -9,6 +9,13 @@ OLDEST_GCC=11
 # The newest symbol version of each family that those libraries define.
 SYMBOL_VERSIONS_MAX=("GLIBC_$OLDEST_GLIBC" "GCC_$OLDEST_GCC.0" GLIBCXX_3.4.29 CXXABI_1.3.13)
 
+# The owner in the repository's address until set-owner.sh replaces it. No account can have this name.
+export OWNER_PLACEHOLDER=UNSET_OWNER
+TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}
+PYTHON_PACKAGES=(auditwheel==6.8.2 flit_core==3.12.0 twine==7.0.0 wheel==0.48.0)
+HELM=4.2.0
+export PIP_DISABLE_PIP_VERSION_CHECK=1
+
 say() { echo "$(basename "$0" .sh): $*" >&2; }
 fail() { say "$*"; exit 1; }
 
@@ -18,6 +25,51 @@ cargo_field() {
         /^\[/ { is_package = $0 == "[package]" || $0 == "[workspace.package]" }
         is_package && $1 == key { value = $2 }
         END { print value; exit value == "" }' "$REPOSITORY/Cargo.toml" || fail "Cargo.toml has no $1"
+}
+
+repository_owner() { cargo_field repository | cut -d / -f 4; }
+go_module() { sed -n 's/^module //p' "$REPOSITORY/sdk/go/go.mod"; }
+# Go downloads a module from the address in its path, so only this path can be published.
+publishable_go_module() { echo "$(cargo_field repository | cut -d / -f 3-)/sdk/go"; }
+
+# Usage: export_commit DIRECTORY [PATH...]
+#
+# Packages are built from the last commit, so that they contain no stray files.
+export_commit() {
+    mkdir -p "$1"
+    git -C "$REPOSITORY" -c tar.umask=022 archive HEAD -- "${@:2}" | tar -x -C "$1"
+}
+
+# Usage: make_links_absolute PAGE
+#
+# A registry shows a README without the files around it. The page's path is relative to the root of an exported commit.
+make_links_absolute() {
+    sed -i -E "s,\]\(([^:)#]+(#[^)]*)?)\),]($(cargo_field repository)/blob/v$(cargo_field version)/$(dirname "$1")/\1),g" "$1"
+}
+
+# Usage: add_license_to_jars JAVA_FOLDER
+add_license_to_jars() {
+    local pom
+    for pom in "$1"/raftsman*/pom.xml; do install -D -m 644 -t "${pom%/*}/src/main/resources/META-INF" "$REPOSITORY/LICENSE"; done
+}
+
+# Installs the Python packaging tools once, and puts them on the PATH.
+use_python_tools() {
+    local folder=$TOOLS/release
+    if [ "$(cat "$folder/installed" 2> /dev/null)" != "${PYTHON_PACKAGES[*]}" ]; then
+        python3 -m venv --clear "$folder"
+        "$folder/bin/pip" install --quiet "${PYTHON_PACKAGES[@]}"
+        echo "${PYTHON_PACKAGES[*]}" > "$folder/installed"
+    fi
+    PATH=$folder/bin:$PATH
+}
+
+# Installs Helm once if the system has none, and puts it on the PATH.
+use_helm() {
+    PATH=$PATH:$TOOLS/helm-$HELM/bin
+    ! command -v helm > /dev/null || return 0
+    command -v micromamba > /dev/null || fail "install Helm, or micromamba, which then installs it"
+    micromamba create --yes --quiet --prefix "$TOOLS/helm-$HELM" -c conda-forge "kubernetes-helm=$HELM" >&2
 }
 
 # A development build may load RocksDB from a cache directory, which users do not have.

@@ -11,10 +11,6 @@ binary=$(realpath "$1")
 destination=$(realpath -m "$2")
 cd "$REPOSITORY"
 
-PYTHON_PACKAGES=(auditwheel==6.8.2 flit_core==3.12.0 wheel==0.48.0)
-TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/release
-export PIP_DISABLE_PIP_VERSION_CHECK=1
-
 check_inputs() {
     require_self_contained "$binary"
     require_supported_symbol_versions "$binary"
@@ -31,23 +27,20 @@ check_inputs() {
     [ ${#missing[@]} = 0 ] || scripts/test/apt.sh install "${missing[@]}"
 }
 
-install_python_tools() {
-    [ "$(cat "$TOOLS/installed" 2> /dev/null)" != "${PYTHON_PACKAGES[*]}" ] || return 0
-    python3 -m venv --clear "$TOOLS"
-    "$TOOLS/bin/pip" install --quiet "${PYTHON_PACKAGES[@]}"
-    echo "${PYTHON_PACKAGES[*]}" > "$TOOLS/installed"
-}
-
 # Usage: archive NAME PARENT DIRECTORY
 archive() { tar -czf "$files/$1.tar.gz" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -C "$2" "$3"; }
 
 build_server() { packaging/build.sh "$binary" "$files"; }
 
 build_python() {
-    install_python_tools
-    "$TOOLS/bin/pip" wheel --quiet --no-build-isolation --no-deps --no-index --wheel-dir "$files" "$source/sdk/python"
+    use_python_tools
+    packaging/wheel.sh "$binary" "$files"
+    cd "$source"
+    make_links_absolute sdk/python/README.md
+    cd sdk/python
+    cp "$source/LICENSE" .
+    python -c 'import sys, flit_core.buildapi as flit; flit.build_wheel(sys.argv[1]); flit.build_sdist(sys.argv[1])' "$files"
     [ -f "$files/raftsman-$version-py3-none-any.whl" ] || fail "sdk/python/pyproject.toml must have version $version"
-    PATH=$TOOLS/bin:$PATH packaging/wheel.sh "$binary" "$files"
 }
 
 build_typescript() {
@@ -62,6 +55,7 @@ build_java() {
     cd "$source/sdk/java"
     # shellcheck source=sdk/java/cache.sh
     . ./cache.sh
+    add_license_to_jars .
     MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC ${MAVEN_OPTS:-}" maven -Dmaven.test.skip package
     local group=$work/maven/io/github/raftsman pom module
     install -D -m 644 pom.xml "$group/raftsman-parent/$version/raftsman-parent-$version.pom"

@@ -2,7 +2,8 @@
 # Usage: test-release.sh OUTPUT_DIR
 #
 # Verifies the checksums of a release, installs its wheels into an empty environment, and runs jobs with them. It also checks that the
-# archive's binary runs with old libraries and that the other SDK packages load. test.sh covers the Debian package.
+# archive's binary runs with old libraries, that the files carry their licences, and that the other SDK packages load. test.sh installs the
+# Debian package.
 set -euo pipefail
 # shellcheck source=packaging/common.sh
 . "$(dirname "$0")/common.sh"
@@ -46,10 +47,45 @@ with DevCluster(), tracker:
 PYTHON
 say "wheels: ok"
 
-for archive in "$release"/raftsman-*.tar.*; do tar -xf "$archive"; done
+for archive in "$release/raftsman-$version"-*.tar.*; do tar -xf "$archive"; done
 "$REPOSITORY/packaging/test-old-libraries.sh" raftsman-"$version"-linux-*/bin/raftsman
 say "archive: ok"
 
+# Usage: require_notices FILE
+require_notices() {
+    local component
+    for component in tokio openraft ring RocksDB LevelDB xxHash LZ4 jemalloc preact @dagrejs/dagre 'The standard library'; do
+        grep -q "^${component}[ ,]" "$1" || fail "$1 lacks the notice of $component"
+    done
+    grep -q 'Jason Evans' "$1" || fail "$1 lacks the text of jemalloc's licence"
+}
+dpkg-deb --extract "$release"/*.deb package
+require_notices package/usr/share/doc/raftsman/copyright
+require_notices raftsman-"$version"-linux-*/share/doc/raftsman/THIRD-PARTY-NOTICES.txt
+require_notices venv/lib/*/site-packages/raftsman_bin-*.dist-info/licenses/THIRD-PARTY-NOTICES.txt
+say "third-party notices: ok"
+
+# The SDKs' packages have no third-party code, so they need only our own licence.
+mkdir npm
+tar -xf "$release/raftsman-$version.tgz" -C npm
+for license in venv/lib/*/site-packages/"raftsman-$version.dist-info/licenses" npm/package "raftsman-$version"{,-go}; do
+    cmp "$license/LICENSE" "$REPOSITORY/LICENSE"
+done
+[ ! -e npm/package/node_modules ] || fail "the npm package bundles other packages, so it needs their notices"
+[ ! -e "raftsman-$version-go/vendor" ] || fail "the Go module bundles other modules, so it needs their notices"
+for jar in io/github/raftsman/*/"$version"/*.jar; do
+    jar --list --file "$jar" > entries
+    grep -qx META-INF/LICENSE entries || fail "$jar has no licence"
+    # The adapter for LTS is our own implementation of that API.
+    ! grep '[.]class$' entries | grep -vE '^(io/github/raftsman|com/github/ltsopensource)/' || fail "$jar bundles other classes"
+done
+say "licences of the SDKs: ok"
+
+use_python_tools
+twine check --strict "$release"/*.whl "$release/raftsman-$version.tar.gz" > "$work/log" || fail "$(< "$work/log")"
+say "Python metadata: ok"
+
+# `make rehearse` runs jobs with the other SDKs, so this only loads their release files.
 mkdir -p project/src
 cd project
 echo '{}' > package.json
@@ -62,7 +98,7 @@ say "Java SDK: ok"
 
 # The Go and Rust packages are source code that other tests compile, so this only resolves their dependencies.
 PATH=$("$REPOSITORY/sdk/go/find-go.sh"):$PATH
-module=github.com/raftsman/raftsman/sdk/go
+module=$(go_module)
 go mod init project 2> /dev/null
 go mod edit -require "$module@v0.0.0" -replace "$module=../raftsman-$version-go"
 GOPROXY=off go list -deps "$module" > /dev/null

@@ -14,6 +14,7 @@ prefix=$work/content/raftsman_bin-$version
 
 install -D -m 755 --strip "$1" "$prefix.data/scripts/raftsman"
 install -D -m 644 -t "$prefix.dist-info/licenses" "$REPOSITORY/LICENSE"
+"$REPOSITORY/packaging/notices.py" > "$prefix.dist-info/licenses/THIRD-PARTY-NOTICES.txt"
 cat > "$prefix.dist-info/METADATA" << END
 Metadata-Version: 2.4
 Name: raftsman-bin
@@ -21,6 +22,13 @@ Version: $version
 Summary: $(cargo_field description)
 License-Expression: $(cargo_field license)
 License-File: LICENSE
+License-File: THIRD-PARTY-NOTICES.txt
+Project-URL: Repository, $(cargo_field repository)
+Classifier: Operating System :: POSIX :: Linux
+Description-Content-Type: text/markdown
+
+This package installs \`raftsman\`, the server and command line of [Raftsman]($(cargo_field repository)).
+\`raftsman dev\` starts a local cluster. The Python SDK is the package \`raftsman\`, whose test fixtures find this binary.
 END
 cat > "$prefix.dist-info/WHEEL" << END
 Wheel-Version: 1.0

@@ -1,9 +1,9 @@
 # Builds the manual and publishes it with GitHub Pages. In the repository's settings, the source of Pages must be "GitHub Actions".
+# release.yml calls it for a tag, so the site describes the newest release. Start it by hand to publish a correction.
 name: Manual
 
 on:
-  push:
-    branches: [main]
+  workflow_call:
   workflow_dispatch:
 
 permissions:

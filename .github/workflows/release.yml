@@ -1,5 +1,8 @@
-# Builds and tests the release files for a tag, and attaches them to a draft release, which a maintainer publishes.
-name: Release files
+# Publishes a tag. Each destination has its own job and a script in packaging/publish, which reports that it is not configured until its
+# account exists, and never replaces a published file. docs/internals/releasing.md lists the secrets and variables.
+#
+# npm trusts this workflow by its file name.
+name: Release
 
 on:
   push:
@@ -8,66 +11,231 @@ on:
 permissions:
   contents: read
 
+concurrency:
+  group: release-${{ github.ref }}
+
 jobs:
-  build:
-    name: Linux ${{ matrix.architecture }}
-    strategy:
-      fail-fast: false
-      matrix:
-        include:
-          - architecture: x86_64
-            runner: ubuntu-24.04
-          - architecture: aarch64
-            runner: ubuntu-24.04-arm
-    runs-on: ${{ matrix.runner }}
-    # The binary needs the C and C++ libraries of its build system, so it is built on Debian 12 instead of the newer runner.
-    container: rust:1.95-bookworm
-    timeout-minutes: 120
-    defaults:
-      run:
-        shell: bash
+  check:
+    name: Check the tag and the owner
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - name: Compare the tag with the version
-        run: |
-          . packaging/common.sh
-          version=$(cargo_field version)
-          [ "$GITHUB_REF_NAME" = "v$version" ] || fail "the tag is $GITHUB_REF_NAME, but Cargo.toml has version $version"
-      - uses: ./.github/actions/setup
-      - run: make advisories
-      - run: make release
-      - run: packaging/test-release.sh target/package
-      - uses: actions/upload-artifact@v6
-        with:
-          name: raftsman-linux-${{ matrix.architecture }}
-          path: target/package
-          if-no-files-found: error
-          compression-level: 0
+      - run: packaging/publish/check.sh
 
-  # Only this job can write to the repository, and it runs no code of the project or its dependencies.
-  attach:
-    name: Attach the files to the release
-    needs: build
+  x86-64:
+    name: Build for x86-64, with the SDKs
+    needs: check
+    uses: ./.github/workflows/release-files.yml
+    with:
+      runner: ubuntu-24.04
+      artifact: files-x86-64
+      files: target/package
+      rehearse: pypi npm maven crates go
+
+  arm:
+    name: Build for ARM
+    needs: check
+    uses: ./.github/workflows/release-files.yml
+    with:
+      runner: ubuntu-24.04-arm
+      artifact: files-arm
+      files: |
+        target/package/*aarch64.*
+        target/package/*arm64.*
+      rehearse: pypi
+
+  github:
+    name: Binaries
+    needs: [x86-64, arm]
+    # It also runs if the ARM build has failed, and runs again when that is rerun.
+    if: ${{ !cancelled() && needs.x86-64.result == 'success' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
       contents: write
     steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
       - uses: actions/download-artifact@v7
-      - name: Combine the server files of both architectures with one copy of the SDKs
-        run: |
-          for folder in raftsman-linux-*; do (cd "$folder" && sha256sum --check --strict SHA256SUMS); done
-          mv raftsman-linux-x86_64 files
-          mv raftsman-linux-aarch64/*{aarch64,arm64}.* files
-          cd files
-          sha256sum raftsman* > SHA256SUMS
-      - name: Upload the files
+        with:
+          pattern: files-*
+          merge-multiple: true
+          path: files
+      - run: packaging/publish/github.sh files
         env:
           GH_TOKEN: ${{ github.token }}
-          GH_REPO: ${{ github.repository }}
-        run: |
-          gh release view "$GITHUB_REF_NAME" > /dev/null \
-            || gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes --title "Raftsman ${GITHUB_REF_NAME#v}"
-          gh release upload "$GITHUB_REF_NAME" files/*
+
+  pypi:
+    name: Wheels
+    needs: [x86-64, arm]
+    # It also runs if the ARM build has failed, and runs again when that is rerun.
+    if: ${{ !cancelled() && needs.x86-64.result == 'success' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v7
+        with:
+          pattern: files-*
+          merge-multiple: true
+          path: files
+      - run: packaging/publish/pypi.sh files
+        env:
+          PYPI_TOKEN: ${{ secrets.PYPI_TOKEN }}
+
+  image:
+    name: Image for x86-64
+    needs: x86-64
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v7
+        with:
+          name: files-x86-64
+          path: files
+      - run: packaging/publish/image.sh files
+        env:
+          IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
+          IMAGE_USERNAME: ${{ secrets.IMAGE_USERNAME }}
+          IMAGE_PASSWORD: ${{ secrets.IMAGE_PASSWORD }}
+
+  image-arm:
+    name: Image for ARM
+    # Both image jobs write the version's list of images, so they run one after the other.
+    needs: [arm, image]
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v7
+        with:
+          name: files-arm
+          path: files
+      - run: packaging/publish/image.sh files
+        env:
+          IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
+          IMAGE_USERNAME: ${{ secrets.IMAGE_USERNAME }}
+          IMAGE_PASSWORD: ${{ secrets.IMAGE_PASSWORD }}
+
+  chart:
+    name: Helm chart
+    needs: image
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: packaging/publish/chart.sh
+        env:
+          CHART_REPOSITORY: ${{ vars.CHART_REPOSITORY }}
+          CHART_USERNAME: ${{ secrets.CHART_USERNAME }}
+          CHART_PASSWORD: ${{ secrets.CHART_PASSWORD }}
+          IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
+
+  npm:
+    name: npm package
+    needs: x86-64
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: read
+      id-token: write
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v7
+        with:
+          name: files-x86-64
+          path: files
+      - uses: actions/setup-node@v5
+        with:
+          # Trusted publishing needs npm 11.5.1, which comes with Node 24.5.
+          node-version: ^24.5
+          package-manager-cache: false
+      - run: packaging/publish/npm.sh files
+        env:
+          NPM_TRUSTS_WORKFLOW: ${{ vars.NPM_TRUSTS_WORKFLOW }}
+
+  maven:
+    name: Maven bundle
+    needs: x86-64
+    runs-on: ubuntu-24.04
+    timeout-minutes: 75
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: packaging/publish/maven.sh
+        env:
+          MAVEN_CENTRAL_USERNAME: ${{ secrets.MAVEN_CENTRAL_USERNAME }}
+          MAVEN_CENTRAL_PASSWORD: ${{ secrets.MAVEN_CENTRAL_PASSWORD }}
+          MAVEN_GPG_KEY: ${{ secrets.MAVEN_GPG_KEY }}
+          MAVEN_GPG_PASSPHRASE: ${{ secrets.MAVEN_GPG_PASSPHRASE }}
+
+  crates:
+    name: Rust SDK
+    needs: x86-64
+    runs-on: ubuntu-24.04
+    # The first release waits for the registry's limit on new names.
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Use the cargo of the rehearsal
+        run: rustup toolchain install 1.95 --profile minimal --no-self-update && rustup default 1.95
+      - run: packaging/publish/crates.sh
+        env:
+          CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
+
+  go:
+    name: Go module
+    needs: x86-64
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    permissions:
+      contents: write
+    steps:
+      # The checkout keeps its credentials, with which the script pushes the module's tag.
+      - uses: actions/checkout@v5
+      - run: packaging/publish/go.sh
+
+  site-check:
+    name: Decide whether to publish the site
+    needs: x86-64
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      publish: ${{ steps.decision.outputs.publish }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - id: decision
+        run: packaging/publish/site.sh
+        env:
+          PUBLISH_SITE: ${{ vars.PUBLISH_SITE }}
+
+  site:
+    name: Site
+    needs: site-check
+    if: needs.site-check.outputs.publish == 'true'
+    uses: ./.github/workflows/docs.yml
+    permissions:
+      contents: read
+      pages: write
+      id-token: write

@@ -18,6 +18,7 @@ RUN --mount=type=bind,target=/package \
 
 LABEL org.opencontainers.image.title="Raftsman" \
       org.opencontainers.image.description="A replicated job scheduler and queue" \
+      org.opencontainers.image.source="https://github.com/UNSET_OWNER/raftsman" \
       org.opencontainers.image.licenses="Apache-2.0"
 
 # Listen on all interfaces, because loopback is unreachable from outside the container. The operator must still enable TLS and tokens,

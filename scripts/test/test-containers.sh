@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks what is in packaging/container and packaging/helm, as far as that goes without a container engine: `test-containers.sh RAFTSMAN`.
 # Two minutes. hadolint comes from its wheel, Helm, Compose and the API server of Kubernetes from conda-forge.
-# test-image.sh builds and runs the image.
+# `make rehearse` builds and runs the image.
 set -euo pipefail
 RAFTSMAN=$(realpath "${1:?which raftsman?}")
 cd "$(dirname "$0")/../.."

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: run-job.sh DEFAULT_COMMAND HEALTH_CHECK
 #
-# Runs inside the image for scripts/test/test-image.sh. It starts a JobTracker with the image's default command, runs a shell job as the
+# Runs inside the image for packaging/rehearsal/image.sh. It starts a JobTracker with the image's default command, runs a shell job as the
 # image's user, and stops the processes as a container engine would.
 set -euo pipefail
 read -ra default_command <<< "${1:?the image has no default command}"

@@ -202,11 +202,16 @@ sdk_java() {
 }
 
 sdk_go() {
-    local version sdk release probes=()
+    local version sdk release current released probes=()
     PATH=$("$root/sdk/go/find-go.sh"):$PATH
-    compare_api go go run "$here/go_api.go" "$root/sdk/go"
+    # `packaging/set-owner.sh --break-go-imports` changes the module's path on purpose, so this copy has the released path.
+    cp -R "$root/sdk/go" "$work/go-sdk"
+    current=$(sed -n 's/^module //p' "$work/go-sdk/go.mod")
+    released=$(awk '$1 == "require" { print $2 }' "$here/$NEWEST_RELEASE/go-user/go.mod")
+    grep -rlIFZ "$current" "$work/go-sdk" | xargs -0 sed -i "s|$current|$released|g"
+    compare_api go go run "$here/go_api.go" "$work/go-sdk"
     for version in "${SDK_RELEASES[@]}" current; do
-        sdk=$(sdk_folder "$version" go "$root/sdk/go")
+        sdk=$(sdk_folder "$version" go "$work/go-sdk")
         mkdir "$work/go-$version"
         cd "$work/go-$version"
         sed "s|=> .*|=> \"$sdk\"|" "$here/$NEWEST_RELEASE/go-user/go.mod" > go.mod

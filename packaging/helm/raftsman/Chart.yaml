@@ -5,4 +5,7 @@ type: application
 version: 0.1.3
 appVersion: "0.1.3"
 kubeVersion: ">=1.27.0-0"
+home: https://github.com/UNSET_OWNER/raftsman
+sources: ["https://github.com/UNSET_OWNER/raftsman"]
+annotations: {licenses: Apache-2.0}
 keywords: [scheduler, queue, cron, raft]

@@ -1,7 +1,7 @@
 # All values, with their defaults. See docs/operations/containers.md for installation steps.
 
 image:
-  # No image is published. Build one, push it to your registry, and name it here.
+  # A published chart names the published image. With the chart of a clone, build an image, push it, and name it here.
   repository: raftsman
   # Defaults to the chart's appVersion.
   tag: ""

@@ -1,0 +1,14 @@
+#!/usr/bin/env bash
+# Decides whether this tag publishes the manual's site, which .github/workflows/docs.yml then does. It needs a clone with all tags.
+set -euo pipefail
+# shellcheck source=packaging/publish/common.sh
+. "$(dirname "$0")/common.sh"
+require_settings PUBLISH_SITE
+
+newest=$(git -C "$REPOSITORY" tag --list 'v[0-9]*' | sort -V | tail -n 1)
+if [ "$newest" = "$tag" ]; then
+    echo "publish=true" >> "$GITHUB_OUTPUT"
+    report "the site gets the manual of $tag"
+else
+    report "the site keeps the manual of the newer release $newest"
+fi
