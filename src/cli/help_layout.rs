@@ -54,7 +54,7 @@ const JOB_OPTIONS: &Sections = &[
     (
         "Description and notifications",
         "description owner tag clear-tags notify-on-failure notify-failures-in-a-row notify-on-recovery \
-         notify-running-longer-than notify-finish-within notify-no-success-for notify-report-on feedback no-feedback",
+         notify-running-longer-than notify-finish-within notify-no-success-for notify-report-on close-failures feedback no-feedback",
     ),
     (
         "Request",

@@ -40,6 +40,7 @@ pub(super) fn findings(response: Result<pb::ListProblemsResponse, ClientError>) 
     // A pending approval is no fault, so it must neither change the exit status nor hide a fault.
     let (approvals, faults): (Vec<_>, Vec<_>) =
         listed.problems.iter().partition(|problem| problem.rule == APPROVAL);
+    let at_least = |is_cut_off| if is_cut_off { "at least " } else { "" };
     let finding = |problem: &&pb::Problem| {
         let count = if problem.runs > 1 {
             format!(" ({} runs have this cause)", problem.runs)
@@ -51,19 +52,29 @@ pub(super) fn findings(response: Result<pb::ListProblemsResponse, ClientError>) 
     };
     let mut findings = Vec::from_iter(faults.iter().take(LISTED_MAX).map(finding));
     if faults.len() > LISTED_MAX {
-        let found = format!("{} more problems", faults.len() - LISTED_MAX);
+        let found = format!("{}{} more problems", at_least(listed.incomplete), faults.len() - LISTED_MAX);
         findings.push(Finding::failed("jobs", "", found, "list them with `raftsman job problems`"));
-    } else if faults.is_empty() {
-        let among = if listed.incomplete { " among those that were examined" } else { "" };
-        findings.push(Finding::passed("jobs", "", format!("no job is blocked{among}")));
+    } else if faults.is_empty() && !listed.incomplete {
+        findings.push(Finding::passed("jobs", "", "no job is blocked"));
+    }
+    // An incomplete search proves neither health nor a fault, so it does not change the exit status.
+    if listed.incomplete {
+        let found = "the search reached a limit, so jobs may have further problems; \
+                     `raftsman job problems -g GROUP` searches one node group";
+        findings.push(Finding::open("jobs", found.to_owned()));
     }
     if !approvals.is_empty() {
-        let found = format!("{} pending; `raftsman job approvals` lists them", approvals.len());
+        let found = format!(
+            "{}{} pending; `raftsman job approvals` lists them",
+            at_least(listed.incomplete),
+            approvals.len()
+        );
         findings.push(Finding::open("approvals", found));
     }
     // Failures stay open for days, so they do not change the exit status.
     if listed.open_failures > 0 {
-        let found = format!("{} open; `raftsman job problems` lists them", listed.open_failures);
+        let bound = at_least(listed.open_failures_incomplete);
+        let found = format!("{bound}{} open; `raftsman job problems` lists them", listed.open_failures);
         findings.push(Finding::open("failures", found));
     }
     findings
@@ -84,5 +95,18 @@ mod tests {
             shown(&findings(Ok(listed))),
             "jobs |  | ok | no job is blocked\nfailures |  | open | 3 open; `raftsman job problems` lists them"
         );
+    }
+
+    #[test]
+    fn incomplete_search_is_not_ok_and_its_count_is_a_lower_bound() {
+        let listed = pb::ListProblemsResponse {
+            open_failures: 10_000,
+            incomplete: true,
+            open_failures_incomplete: true,
+            ..Default::default()
+        };
+        let text = shown(&findings(Ok(listed)));
+        assert!(text.contains("| at least 10000 open;") && text.contains("reached a limit"), "{text}");
+        assert!(!text.contains("| ok |"), "{text}");
     }
 }

@@ -84,6 +84,9 @@ struct GateRef {
 
 /// Fails if the cluster would drop a field of `job` that needs [`GATES_LEVEL`] or a later one.
 pub(super) async fn require_job_support(client: &JobClient, job: &pb::Job) -> CommandResult {
+    if job.closes_failures_on_success() {
+        client.require_feature_level(raftsman_domain::level::V0_1_3, "close_failures").await?;
+    }
     if declares_breaker(job) {
         client.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
     }

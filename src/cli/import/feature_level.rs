@@ -15,6 +15,9 @@ pub(super) async fn fit_to_cluster(client: &JobClient, report: &mut Report) -> R
     if report.sends_reports() {
         client.require_feature_level(pb::Job::LEVEL_18, "--report-output").await?;
     }
+    if report.closes_failures_on_success() {
+        client.require_feature_level(level::V0_1_3, "--close-failures").await?;
+    }
     if report.calls_urls() {
         client.require_feature_level(level::URL_JOBS, "--http-jobs").await?;
     }

@@ -162,6 +162,13 @@ impl Report {
         self.is_at_most_once
     }
 
+    /// Returns whether any job has `close_failures: on_success`.
+    pub(super) fn closes_failures_on_success(&self) -> bool {
+        self.plan.entries.iter().any(|entry| {
+            matches!(&entry.disposition, Disposition::Import(planned) if planned.job.closes_failures_on_success())
+        })
+    }
+
     /// Returns whether the runs of any job send reports.
     pub(super) fn sends_reports(&self) -> bool {
         let mut entries = self.plan.entries.iter();

@@ -124,6 +124,7 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("Key:", spec.gate.as_ref().map(|gate| gate.key.clone()).unwrap_or_default()),
         ("Debounce:", spec.debounce.map(debounce_text).unwrap_or_default()),
         ("At most once:", if spec.at_most_once() { "yes" } else { "" }.to_owned()),
+        ("Close failures:", if spec.closes_failures_on_success() { "on success" } else { "" }.to_owned()),
         ("Schedule:", schedule_text(&spec)),
         ("Calendar:", calendar_text(&spec)),
         ("Window:", window_text(&spec)),

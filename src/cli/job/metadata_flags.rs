@@ -38,6 +38,28 @@ pub(super) struct MetadataFlags {
     /// Which runs send the end of their log to the targets that ask for reports; never for a new job
     #[arg(long, value_enum, ignore_case = true, value_name = "RUNS")]
     notify_report_on: Option<ReportOn>,
+    /// What closes the failures of a cron or repeat job; manually for a new job
+    #[arg(long, value_enum, ignore_case = true, value_name = "WHEN")]
+    close_failures: Option<CloseFailures>,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub(crate) enum CloseFailures {
+    /// A later scheduled run that succeeds closes them, unless their outcome is unknown
+    #[value(alias = "on_success")]
+    OnSuccess,
+    /// They stay open until they are retried, backfilled or dismissed
+    Manually,
+}
+
+impl CloseFailures {
+    /// The default stays unset, so that it needs no feature level.
+    pub(crate) fn to_wire(self) -> Option<i32> {
+        match self {
+            CloseFailures::OnSuccess => Some(pb::CloseFailures::OnSuccess.into()),
+            CloseFailures::Manually => None,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -58,7 +80,7 @@ impl ReportOn {
 }
 
 impl MetadataFlags {
-    /// Returns `job` with the description, owner, tags and notification policy of these flags.
+    /// Returns `job` with the description, owner, tags and policies of these flags.
     pub(super) fn applied_to(&self, job: pb::Job) -> pb::Job {
         let notify = pb::NotifyPolicy {
             on_failure: self.notify_on_failure,
@@ -74,6 +96,7 @@ impl MetadataFlags {
             owner: self.owner.clone().unwrap_or_default(),
             tags: self.tags.clone(),
             notify: (notify != pb::NotifyPolicy::default()).then_some(notify),
+            close_failures: self.close_failures.and_then(CloseFailures::to_wire),
             ..job
         }
     }
@@ -91,6 +114,7 @@ impl MetadataFlags {
             ("notify.no_success_for", self.notify_no_success_for.is_some()),
             ("notify.finish_within", self.notify_finish_within.is_some()),
             ("notify.report_on", self.notify_report_on.is_some()),
+            ("close_failures", self.close_failures.is_some()),
         ];
         paths.into_iter().filter(|(_, is_given)| *is_given).map(|(path, _)| path.to_owned()).collect()
     }

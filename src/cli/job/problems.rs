@@ -94,7 +94,7 @@ async fn list(global: &GlobalOptions, group: Option<String>, code: String, none:
         client.read(request, async |via, request| schedules(via).list_problems(request).await).await?;
     let (mut entries, mut rows) = (Vec::new(), Vec::new());
     for problem in &response.problems {
-        let (mut entry, mut row) = (entry(global, problem), row(problem));
+        let (mut entry, mut row) = (entry(global, problem, response.open_failures_incomplete), row(problem));
         if shows_approvals
             && let Some(approval) = approval_details::read(&client, &problem.child_run_id).await?
         {
@@ -145,12 +145,14 @@ fn line_of(problem: &pb::Problem) -> String {
     error_line(if problem.error_line.is_empty() { &problem.error } else { &problem.error_line })
 }
 
-fn entry(global: &GlobalOptions, problem: &pb::Problem) -> String {
-    let lines = [vec![heading(problem)], facts(problem), fixes(global, problem)];
+fn entry(global: &GlobalOptions, problem: &pb::Problem, has_uncounted_failures: bool) -> String {
+    let bound = if has_uncounted_failures && !problem.failure_group.is_empty() { "at least " } else { "" };
+    let lines = [vec![heading(problem, bound)], facts(problem), fixes(global, problem)];
     lines.concat().iter().map(|line| printable(line) + "\n").collect()
 }
 
-fn heading(problem: &pb::Problem) -> String {
+/// `bound` precedes the number of runs.
+fn heading(problem: &pb::Problem, bound: &str) -> String {
     let pb::Problem { node_group, code, step, .. } = problem;
     let is_of_kind = problem.runs > 1 && !problem.failure_group.is_empty() && !problem.periodic;
     let own_name = if is_of_kind { &problem.kind } else { &problem.name };
@@ -160,7 +162,7 @@ fn heading(problem: &pb::Problem) -> String {
     let parts = [
         Some(format!("{name} in {node_group} ({}): {code}", subject(problem))),
         (!step.is_empty()).then(|| format!("step {step}")),
-        (problem.runs > 1).then(|| format!("{} runs", problem.runs)),
+        (problem.runs > 1).then(|| format!("{bound}{} runs", problem.runs)),
         since.map(|_| format!("since {}", json::time(since))),
         (problem.runs > 1 && problem.last_time.is_some())
             .then(|| format!("last at {}", json::time(problem.last_time))),

@@ -40,6 +40,8 @@ pub struct Options {
     pub use_spread: bool,
     /// Whether jobs report their output, as cron mails it. It requires feature level 18.
     pub report_output: bool,
+    /// Whether a success closes a job's earlier failures. It requires feature level 19.
+    pub closes_failures_on_success: bool,
     /// Whether a line's own exit code is an ordinary failure, although its job is at most once.
     pub exit_is_failure: bool,
     /// Whether a job's description names the program of its line, besides the comment.
@@ -57,6 +59,7 @@ impl Default for Options {
             start_deadline: None,
             use_spread: false,
             report_output: false,
+            closes_failures_on_success: false,
             exit_is_failure: false,
             describe: false,
         }
@@ -250,6 +253,10 @@ impl Planner<'_> {
             misfire: Some(MisfirePolicy::Skip.into()),
             start_deadline: Some(duration(start_deadline)),
             spread: self.spread(source).map(duration),
+            close_failures: self
+                .options
+                .closes_failures_on_success
+                .then_some(pb::CloseFailures::OnSuccess.into()),
             notify: self.reports_output(source).then(|| pb::NotifyPolicy {
                 report_on: Some(pb::ReportOn::Output.into()),
                 ..pb::NotifyPolicy::default()

@@ -1,10 +1,12 @@
 //! Evaluates the rules about jobs on a state machine that belongs to no node, for tests.
 
+use std::ops::Bound;
 use std::time::{Duration, Instant};
 
-use raftsman_domain::{AlarmRule, Scope, Timestamp};
+use raftsman_domain::{AlarmRule, JobId, Scope, Timestamp};
 use raftsman_state_machine::schema::job_alarm::SetJobAlarms;
-use raftsman_state_machine::{Command, StateMachine, Tables};
+use raftsman_state_machine::schema::row::Row;
+use raftsman_state_machine::{BaseError, Command, Key, StateMachine, Tables};
 
 use super::evaluate::EvaluationTime;
 use super::job_monitor::JobMonitor;
@@ -34,6 +36,7 @@ impl OfflineMonitor {
         let now = EvaluationTime { monotonic: self.start + Duration::from_millis(time.as_millis()), time };
         let executing = self.monitor.next_executions(machine.tables().indexes());
         let step = |health: &Health<'_>| {
+            check_suspects(machine.tables(), health)?;
             self.monitor.step((machine.tables(), health), &executing, now, &self.options)
         };
         let changes = with_health(machine, time, &self.options, step).expect("the tables are in memory");
@@ -53,9 +56,29 @@ impl OfflineMonitor {
     }
 
     pub(super) fn search(&self, machine: &StateMachine, time: Timestamp) -> Found {
-        let search = |health: &Health<'_>| Search::new(health, &Scope::default()).complete();
-        with_health(machine, time, &self.options, search).expect("the tables are in memory")
+        let tables = machine.tables();
+        // Only a snapshot has the secondary index.
+        let rows = tables.snapshot(tables.base().snapshot());
+        let (load, indexes) = (tables.load_snapshot(), |read: &mut dyn FnMut(&Tables)| read(tables));
+        let health = Health::new(&rows, &load, &indexes, time, self.options.thresholds.cron_lateness_max);
+        Search::new(&health, &Scope::default()).complete().expect("the tables are in memory")
     }
+}
+
+/// Panics if a schedule has a problem that a search would miss, because the index of suspects does not name the schedule.
+fn check_suspects(tables: &Tables, health: &Health<'_>) -> Result<(), BaseError> {
+    let suspects = health.suspect_schedules(|_| true);
+    let [first, end] = [0, u64::MAX].map(|id| Key::Periodic(JobId::from_u64(id)));
+    for row in tables.scan(Bound::Included(&first), &end) {
+        if let (Key::Periodic(id), Row::Periodic(periodic)) = row?
+            && suspects.binary_search_by_key(&id, |(job, _)| *job).is_err()
+            && let Some(job) = tables.job_row(id)?
+        {
+            let problems = health.assess(id, &job, Some(&periodic))?.problems;
+            assert!(problems.is_empty(), "job {id} is no suspect, but has {problems:?}");
+        }
+    }
+    Ok(())
 }
 
 fn with_health<T>(

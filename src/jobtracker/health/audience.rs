@@ -19,6 +19,11 @@ impl Health<'_> {
         BTreeSet::from_iter(routed.map(|tag| tag.as_str())).into_iter().flat_map(|tag| ["#", tag]).collect()
     }
 
+    /// Whether [`Health::has_own_route`] can be true for any job.
+    pub(super) fn has_own_routes(&self) -> bool {
+        self.routes().iter().any(|route| !route.owners.is_empty() || !route.tags.is_empty())
+    }
+
     /// Whether some route names the job's owner or one of its tags.
     pub(super) fn has_own_route(&self, spec: &JobSpec) -> bool {
         let owner = spec.extension.owner.as_ref();

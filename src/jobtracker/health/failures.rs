@@ -57,10 +57,7 @@ impl Health<'_> {
         let OpenFailure { run, spec, .. } = failure;
         let Some(RunState::Ended(row)) = self.rows.run(*run)?.map(|run| run.state) else { return Ok(None) };
         let Some(problem) = self.open_failure((*run, spec), &row)? else { return Ok(None) };
-        let has_recovered = spec.is_periodic()
-            && !spec.is_on_demand()
-            && self.rows.run_summary(run.job)?.is_some_and(|summary| summary.last_success >= Some(row.ended));
-        Ok(Some(if has_recovered {
+        Ok(Some(if self.has_succeeded_since(failure)? {
             Problem {
                 condition: Condition::FailedEarlier,
                 code: ProblemCode::FailedEarlier,
@@ -70,6 +67,14 @@ impl Health<'_> {
         } else {
             problem
         }))
+    }
+
+    /// Whether the failure belongs to a schedule, and a run of that schedule has succeeded after it.
+    pub(super) fn has_succeeded_since(&self, failure: &OpenFailure) -> Result<bool, BaseError> {
+        let OpenFailure { run, spec, ended, .. } = failure;
+        Ok(spec.is_periodic()
+            && !spec.is_on_demand()
+            && self.rows.run_summary(run.job)?.is_some_and(|summary| summary.last_success >= Some(*ended)))
     }
 
     /// Reports a periodic job that is failing.

@@ -19,8 +19,9 @@ mod waits;
 use std::cell::{Cell, OnceCell};
 use std::sync::Arc;
 
-use raftsman_domain::{JobId, Millis, RunId, Timestamp};
+use raftsman_domain::{JobId, Millis, NodeGroup, RunId, Timestamp};
 use raftsman_protocol::pb;
+use raftsman_state_machine::query::listing::schedules::Suspicion;
 use raftsman_state_machine::schema::row::{JobRow, PeriodicRow};
 use raftsman_state_machine::schema::target::TargetRoute;
 use raftsman_state_machine::{BaseError, Indexes, LoadSnapshot, Rows, RunState, Tables};
@@ -114,6 +115,19 @@ impl<'a> Health<'a> {
 
     pub fn waits(&self) -> &WaitExplainer<'a> {
         &self.waits
+    }
+
+    /// Returns the schedules of the wanted node groups that may have a problem, in the order of their ids. It reads no rows.
+    pub fn suspect_schedules(&self, is_wanted: impl Fn(&NodeGroup) -> bool) -> Vec<(JobId, Suspicion)> {
+        let mut found = Vec::new();
+        (self.indexes)(&mut |tables| {
+            let suspects = tables.schedule_signs().suspects(self.now, self.late_after);
+            found = suspects
+                .filter(|(_, group, _)| is_wanted(group))
+                .map(|(job, _, level)| (job, level))
+                .collect();
+        });
+        found
     }
 
     /// Returns the problems of a job's schedule, of its active runs and of their descendants.

@@ -10,7 +10,7 @@ use raftsman_state_machine::schema::limits::ALARM_TEXT_BYTES_MAX;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::failure_rows::CountedFailures;
-use super::{Advice, Assessment, Health, ProblemCode, option};
+use super::{Action, Advice, Assessment, Health, ProblemCode, option};
 
 /// How much of a long subject is kept before its hash. It exceeds the length of a node group.
 const SUBJECT_CHARS_KEPT: usize = 120;
@@ -96,6 +96,9 @@ pub struct Problem {
     pub outcome_unknown: bool,
     /// Set if a complete search has counted the open failures.
     pub(super) counted: Option<CountedFailures>,
+    /// The end of the last counted failure, if the schedule has succeeded since and the outcomes are known. Only a complete
+    /// search sets it.
+    pub recovered_after: Option<Timestamp>,
     /// The number of runs that the problem stands for.
     pub runs: u64,
 }
@@ -145,6 +148,7 @@ impl Problem {
             failure_group: None,
             outcome_unknown: false,
             counted: None,
+            recovered_after: None,
             runs: 1,
         }
     }
@@ -267,7 +271,18 @@ impl Health<'_> {
 
     /// Returns a problem with its advice.
     pub fn to_wire(&self, problem: &Problem) -> pb::Problem {
-        let advice = self.advice(problem);
+        self.to_wire_with(problem, &self.advice(problem))
+    }
+
+    /// Like [`Health::to_wire`], for failures that are shown apart because their schedule works again.
+    pub fn recovered_to_wire(&self, problem: &Problem) -> pb::Problem {
+        let introduction =
+            "the schedule has succeeded since; unless this run's work is still needed, dismiss it with";
+        let dismissal = problem.run.map(|run| Advice::new(introduction, Action::Dismiss(run)));
+        self.to_wire_with(problem, &dismissal.unwrap_or_else(|| Advice::inspect_job(problem.job)))
+    }
+
+    fn to_wire_with(&self, problem: &Problem, advice: &Advice) -> pb::Problem {
         let id = |run: Option<RunId>| run.map(|run| run.to_string()).unwrap_or_default();
         pb::Problem {
             task_id: problem.spec.task_id.to_string(),
@@ -278,7 +293,7 @@ impl Health<'_> {
             description: problem.description.clone(),
             command: advice.command(),
             remedy: advice.remedy(),
-            advice: Some(pb::Advice::from(&advice)),
+            advice: Some(pb::Advice::from(advice)),
             outcome_unknown: problem.outcome_unknown,
             since_time: Some(timestamp(problem.since)),
             waiting: problem.waiting.clone(),

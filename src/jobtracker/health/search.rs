@@ -1,14 +1,15 @@
 //! Searches many jobs for problems, and merges those that have one cause.
 //!
-//! The indexes name the runs that can be stuck, so the cost does not grow with the backlog. The caller adds the jobs
-//! that no index covers, a page at a time.
+//! The indexes name the runs that can be stuck and the schedules that may have a problem, so the cost of a complete search
+//! grows neither with the backlog nor with the healthy schedules. The leader's monitor adds jobs a page at a time instead.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use raftsman_domain::{AlarmRule, AlarmSubject, JobId, NodeGroup, RunId, Scope, Timestamp};
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
-use raftsman_state_machine::schema::row::{ActiveState, PeriodicRow, Row};
+use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, PeriodicRow, Row};
 use raftsman_state_machine::{BaseError, Key};
 
 use super::failure_rows::CountedFailures;
@@ -18,8 +19,10 @@ use super::{Condition, Health, OpenFailure, Problem, ProblemCode, read_indexes};
 const CLASSES_MAX: usize = 5_000;
 /// How many running workflows and executions a complete search examines.
 const IN_FLIGHT_MAX: usize = 2_000;
-/// How many periodic jobs and active runs a complete search examines.
+/// How many suspect schedules and active runs a complete search examines.
 const SCANNED_MAX: usize = 10_000;
+/// How many one-shot jobs with a hold or a time limit a complete search looks up.
+const WATCHED_MAX: usize = 5_000;
 
 /// The result of a search.
 #[derive(Debug, Default)]
@@ -32,6 +35,8 @@ pub struct Found {
     pub grace: Vec<(JobId, Timestamp)>,
     /// The number of open failures. Only a complete search counts them.
     pub open_failures: u64,
+    /// Whether a limit has kept older failures from being counted.
+    pub has_uncounted_failures: bool,
     /// Whether a limit has left candidates unexamined that no later page is going to cover.
     pub is_incomplete: bool,
 }
@@ -67,7 +72,7 @@ impl<'a> Search<'a> {
         Search { health, scope, examined: BTreeSet::new(), causes: BTreeMap::new(), found: Found::default() }
     }
 
-    /// Examines everything that may have a problem. Beyond the limits of the scans, it relies on the raised alarms.
+    /// Examines everything that may have a problem. If it reaches a limit, the result says so.
     pub fn complete(mut self) -> Result<Found, BaseError> {
         self.add_ready_runs()?;
         let (workflows, executing): (Vec<RunId>, Vec<RunId>) = read_indexes(self.health.indexes, |indexes| {
@@ -75,15 +80,20 @@ impl<'a> Search<'a> {
             let parents = indexes.workflows().parents().iter().filter(|(group, _)| in_scope(group));
             (
                 parents.flat_map(|(_, runs)| runs).take(IN_FLIGHT_MAX + 1).copied().collect(),
-                indexes.executing_after(None).take(IN_FLIGHT_MAX).map(|(_, run)| run).collect(),
+                indexes.executing_after(None).take(IN_FLIGHT_MAX + 1).map(|(_, run)| run).collect(),
             )
         });
         self.found.is_incomplete |= workflows.len() > IN_FLIGHT_MAX;
-        let mut has_unscanned = self.add_periodic_jobs(None, SCANNED_MAX)?.is_some();
+        let has_further_executions = executing.len() > IN_FLIGHT_MAX;
+        self.add_suspect_schedules()?;
         for run in [workflows, executing].concat() {
             self.add_job(run.job)?;
         }
-        has_unscanned |= self.add_waiting_runs(None, SCANNED_MAX)?.is_some();
+        let has_further_watched = !self.add_watched_jobs()?;
+        // Without routes, this scan finds nothing but watched jobs.
+        let has_unscanned = (has_further_watched || self.health.has_own_routes())
+            && self.add_waiting_runs(None, SCANNED_MAX)?.is_some();
+        self.found.is_incomplete |= has_further_watched && (has_unscanned || has_further_executions);
         let mut raised = BTreeSet::new();
         for rule in AlarmRule::about_jobs() {
             let (from, to) = Key::alarms_of(rule);
@@ -99,6 +109,37 @@ impl<'a> Search<'a> {
         self.found.is_incomplete |= has_unscanned && self.has_alarm_for_unnamed_jobs(&raised);
         self.add_open_failures()?;
         Ok(self.finish())
+    }
+
+    /// Examines the schedules that may have a problem, starting with those that likely have one.
+    fn add_suspect_schedules(&mut self) -> Result<(), BaseError> {
+        let mut suspects = self.health.suspect_schedules(|group| self.scope.has_group(group));
+        suspects.sort_by_key(|(_, suspicion)| Reverse(*suspicion));
+        self.found.is_incomplete |= suspects.len() > SCANNED_MAX;
+        for (id, _) in suspects.into_iter().take(SCANNED_MAX) {
+            if let Some(periodic) = self.health.rows.periodic_row(id)? {
+                self.examine(id, Some(&periodic))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Examines the active one-shot jobs that are held or have a time limit. Returns whether it has reached all of them.
+    fn add_watched_jobs(&mut self) -> Result<bool, BaseError> {
+        let rows = self.health.rows;
+        let Some(mut jobs) = rows.watched_jobs() else { return Ok(false) };
+        for id in jobs.by_ref().take(WATCHED_MAX) {
+            let Some(job) = rows.job_row(id)? else { continue };
+            let last = RunId { job: id, number: job.next_number.saturating_sub(1) };
+            if rows.active_run(last)?.is_some_and(|live| self.has_waited(&live)) {
+                self.add_job(id)?;
+            }
+        }
+        Ok(jobs.next().is_none())
+    }
+
+    fn has_waited(&self, live: &ActiveRun) -> bool {
+        live.due < self.health.now || matches!(live.state, ActiveState::Suspended { .. })
     }
 
     /// Whether a raised alarm stands for several entries of the list. It names only one of their jobs, so only a scan finds the others.
@@ -118,6 +159,7 @@ impl<'a> Search<'a> {
     fn add_open_failures(&mut self) -> Result<(), BaseError> {
         let open = self.health.open_failures(self.scope)?;
         self.found.is_incomplete |= open.is_incomplete;
+        self.found.has_uncounted_failures = open.is_incomplete;
         open.edited.iter().try_for_each(|run| self.add_job(run.job))?;
         let mut groups = BTreeMap::<(&str, bool), Vec<&OpenFailure>>::new();
         for failure in open.runs.iter().filter(|failure| !failure.is_retrying) {
@@ -136,6 +178,13 @@ impl<'a> Search<'a> {
             if let Some(cause) = self.causes.get_mut(&key) {
                 (cause.indexed, cause.found) = (failures.len() as u64, 0);
                 cause.counted = CountedFailures::of(&failures, cause.first.run, open.is_incomplete);
+                if cause.first.condition == Condition::FailedEarlier
+                    && !outcome_unknown
+                    && let Some(newest) = failures.last()
+                    && self.health.has_succeeded_since(newest)?
+                {
+                    cause.first.recovered_after = Some(newest.ended);
+                }
             }
         }
         Ok(())
@@ -202,9 +251,7 @@ impl<'a> Search<'a> {
         let mut audiences = BTreeSet::new();
         for (count, row) in rows.scan_active(after.unwrap_or_default()).take(limit).enumerate() {
             let (Key::Active(run), Row::Active(live)) = row? else { continue };
-            let has_waited =
-                live.due < self.health.now || matches!(live.state, ActiveState::Suspended { .. });
-            if has_waited
+            if self.has_waited(&live)
                 && !live.periodic
                 && live.extension.child.is_none()
                 && let Some(job) = rows.job_row(run.job)?

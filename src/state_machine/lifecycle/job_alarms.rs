@@ -5,6 +5,7 @@
 //! alarms. `docs/decisions/job-alarms.md` explains the design.
 
 mod causes;
+mod closing_success;
 pub(crate) mod erasure;
 mod failed_triggers;
 mod failure_group;
@@ -105,6 +106,7 @@ pub(crate) fn on_run_ended(
     }
     let failures_before = run_summary::record(change, (run, spec), history, result)?;
     failed_triggers::record(change, (run, spec), history, result)?;
+    closing_success::record(change, (run, spec), history)?;
     let failures = failures_before.saturating_add(1);
     match result {
         RunResult::Failure(error) if policy.on_failure && failures >= policy.failures_in_a_row => {

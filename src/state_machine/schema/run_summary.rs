@@ -1,6 +1,7 @@
 //! The recent results of a periodic job. They are stored apart from the run history, which a busy node group can expire
 //! within minutes.
 
+mod failed_run;
 mod successful_times;
 
 use std::fmt;
@@ -9,6 +10,7 @@ use raftsman_domain::extension::{Extension as _, extension};
 use raftsman_domain::{JobId, Millis, RunId, Timestamp};
 use serde::{Deserialize, Serialize};
 
+pub use self::failed_run::ClosingSuccess;
 pub use self::successful_times::SuccessfulTimes;
 use super::row::FinalState;
 
@@ -40,6 +42,8 @@ extension! {
         [tag 2, level 17] failed_triggers: Vec<(u64, u64)> = Vec::new(),
         /// Where the schedule of a repeat job has ended.
         [tag 90, level 18] final_position: Option<super::position::FinalPosition> = None,
+        /// The success that has closed the failures before it.
+        [tag 160, level 19] closing_success: Option<ClosingSuccess> = None,
     }
 }
 

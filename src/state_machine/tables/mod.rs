@@ -10,6 +10,7 @@ pub(crate) mod read_cache;
 pub(crate) mod rebuild;
 pub(crate) mod row_reader;
 pub(crate) mod scan;
+pub(crate) mod schedule_signs;
 pub(crate) mod secondary_index;
 pub(crate) mod state;
 pub(crate) mod task_key_bounds;

@@ -5,12 +5,15 @@
 //! as a child, may belong to further indexes, so it is always decoded in full.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::mpsc::{self, SyncSender};
 
 use bytes::Bytes;
-use raftsman_domain::{NodeGroup, RunId};
+use raftsman_domain::{JobId, NodeGroup, Position, RunId};
 
 use super::base_store::{BaseError, BaseStore};
+use super::row_reader::Rows;
+use super::schedule_signs::ScheduleSigns;
 use super::state::{decode, read_key};
 use crate::index::active::Indexes;
 use crate::index::waiting::FirstRun;
@@ -21,6 +24,8 @@ use crate::schema::row::{ActiveState, Row};
 /// The number of rows in a batch that a reader thread sends, and the number of batches that may be queued.
 const READ_ROWS: usize = 1024;
 const READ_AHEAD: usize = 16;
+/// The number of job rows that are read together. Each may hold a payload of 1 MiB.
+const JOB_ROWS: usize = 64;
 
 type RowBatch = Vec<(Key, Row)>;
 /// The waiting first runs of each node group.
@@ -48,6 +53,25 @@ pub(crate) fn indexes(base: &dyn BaseStore, last: u64) -> Result<Indexes, BaseEr
         first_runs.into_iter().for_each(|(group, runs)| indexes.insert_first_runs(&group, runs));
         Ok(indexes)
     })
+}
+
+/// Reads the plan and the job row of every active schedule, and all run summaries.
+pub(crate) fn schedule_signs(rows: &Rows<'_>) -> Result<ScheduleSigns, BaseError> {
+    let (mut signs, mut jobs) = (ScheduleSigns::default(), Vec::new());
+    for table in [Key::Periodic, Key::RunSummary] {
+        for row in rows.scan(Bound::Included(&table(JobId(Position::MIN))), &table(JobId(Position::MAX))) {
+            let (key, row) = row?;
+            signs.update(&key, Some(&row));
+            if let Key::Periodic(job) = key {
+                jobs.push(job);
+            }
+        }
+    }
+    for batch in jobs.chunks(JOB_ROWS) {
+        let keys = Vec::from_iter(batch.iter().copied().map(Key::Job));
+        keys.iter().zip(rows.get_many(&keys)?).for_each(|(key, row)| signs.update(key, row.as_ref()));
+    }
+    Ok(signs)
 }
 
 /// Reads a part of the rows on its own thread.

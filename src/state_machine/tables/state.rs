@@ -14,6 +14,7 @@ use super::base_store::{BaseError, BaseStore};
 use super::bursts::DeferrableJobs;
 use super::rebuild;
 use super::row_reader::Rows;
+use super::schedule_signs::ScheduleSigns;
 use super::secondary_index::SecondaryIndex;
 use super::write_buffer::WriteBuffer;
 use super::write_set::Write;
@@ -37,6 +38,7 @@ pub struct Tables {
     /// No retention record of the job log precedes this position. Scans start here, after the tombstones of purged records.
     pub(crate) log_ages_from: Mutex<Position>,
     pub(crate) indexes: Indexes,
+    schedule_signs: ScheduleSigns,
     pub(super) deferrable_jobs: DeferrableJobs,
     secondary_index: Arc<SecondaryIndex>,
 }
@@ -61,6 +63,7 @@ impl Tables {
             retained_runs,
             log_ages_from: Mutex::new(Position::MIN),
             indexes,
+            schedule_signs: ScheduleSigns::default(),
             deferrable_jobs: DeferrableJobs::default(),
             secondary_index,
         };
@@ -74,6 +77,7 @@ impl Tables {
         tables.indexes = rebuild::indexes(tables.base.as_ref(), tables.meta.id_base + tables.meta.applied)?;
         tables.set_meta(tables.rows.meta);
         tables.retained_runs = tables.read_retained_runs()?;
+        tables.schedule_signs = rebuild::schedule_signs(&tables)?;
         Ok(tables)
     }
 
@@ -138,6 +142,10 @@ impl Tables {
         &self.indexes
     }
 
+    pub fn schedule_signs(&self) -> &ScheduleSigns {
+        &self.schedule_signs
+    }
+
     /// How many runs of a node group count towards `finished_runs_max`.
     pub fn finished_runs(&self, group: &NodeGroup) -> u64 {
         self.retained_runs.count_towards_limit(group, self.indexes.dead_runs())
@@ -173,6 +181,7 @@ impl Tables {
         if let Key::Group(group) = &key {
             self.retained_runs.update(group, write.new.as_ref(), self.meta.now);
         }
+        self.schedule_signs.update(&key, write.new.as_ref());
         self.deferrable_jobs.observe(&key, write.new.as_ref());
         self.rows.active.put(index, key, write.new, write.is_new);
     }

@@ -83,6 +83,19 @@ fn a_repeated_import_names_the_reports_that_it_does_not_turn_on() {
 }
 
 #[test]
+fn an_import_sets_close_failures_only_with_its_flag() {
+    let dev = DevCluster::start();
+    for (group, flag, count) in [("a", "", 0), ("b", " --close-failures on-success", 1)] {
+        import(
+            Some(&dev),
+            &format!("crontab --time-zone UTC -g {group}{flag}"),
+            &[("tab", "0 0 1 1 * greet\n")],
+        );
+        assert_eq!(dev.ok("job export").matches("close_failures: ON_SUCCESS").count(), count);
+    }
+}
+
+#[test]
 fn dry_run_shows_each_line_with_its_next_time_and_the_command_of_the_worker() {
     let lines: String = (1..=5).map(|hour| format!("0 {hour} 1 1 * python manage.py task{hour}\n")).collect();
     let folder = folder_with("tab", &format!("MAILTO=ops\n{lines}"));

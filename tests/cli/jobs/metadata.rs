@@ -50,6 +50,25 @@ fn metadata_is_submitted_updated_and_cleared() {
 }
 
 #[test]
+fn close_failures_is_set_by_flags_and_by_defaults_and_needs_a_schedule() {
+    let dev = DevCluster::start();
+    let job = dev.ok("job submit sh --cron @yearly --close-failures on-success -o id");
+    assert!(dev.ok(&format!("job get {job}")).contains("on success"));
+    assert!(dev.ok("job export").contains("close_failures: ON_SUCCESS"));
+    dev.ok(&format!("job update {job} --close-failures manually"));
+    assert!(spec(&dev, &job)["close_failures"].is_null());
+    let (code, _, stderr) = dev.run_line("job submit sh --close-failures on-success");
+    assert!(code == 2 && stderr.contains("applies only to cron and repeat jobs"), "{code}: {stderr}");
+
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().expect("a temporary file");
+    let text = "set: s\ndefaults: {close_failures: on_success, command: ls}\n\
+                jobs: [{name: a, every: 1h}, {name: b, on_demand: true}]";
+    std::fs::write(&file, text).expect("the file is written");
+    dev.ok(&format!("apply -f {}", file.path().display()));
+    assert_eq!(dev.ok("job export").matches("close_failures").count(), 1);
+}
+
+#[test]
 fn reports_are_turned_on_and_off_and_need_a_log() {
     let dev = DevCluster::start();
     let job = dev.ok("job submit sh --cron @yearly --notify-report-on output -o id");

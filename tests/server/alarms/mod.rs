@@ -7,6 +7,7 @@ mod job_alarms;
 mod local_alarms;
 mod notification_targets;
 mod proxy;
+mod recovered;
 mod run_reports;
 mod slow_disk;
 mod webhook;

@@ -2,12 +2,14 @@
 
 use raftsman_domain::limits::{DESCRIPTION_BYTES_MAX, TAGS_MAX};
 use raftsman_domain::presentation::{InputSearch, input_preview};
-use raftsman_domain::{FieldError, Identity, Kind, NodeGroup, Owner, Tag, TaskId};
+use raftsman_domain::{FieldError, Identity, JobId, Kind, NodeGroup, Owner, Tag, TaskId};
 use raftsman_jobtracker::health::wait_reasons::WaitExplainer;
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{parse_id, pb, read_timestamp};
+use raftsman_state_machine::query::failures::failure_group;
 use raftsman_state_machine::{
-    GroupView, JobFilter, JobListRequest, ListCursor, ListEntry, Queue, RunView, StateMachine, TimeRange,
+    GroupView, JobFilter, JobListRequest, ListCursor, ListEntry, Queue, RunState, RunView, StateMachine,
+    TimeRange,
 };
 use tonic::{Request, Response, Status};
 
@@ -65,7 +67,8 @@ async fn one_page(
             found.rows.retain(|entry| scope.has_job(&entry.view.row.spec));
             let indexes = tracker.index_reader();
             let reasons = WaitExplainer::new(rows, &busy, &indexes);
-            let jobs: Result<Vec<_>, _> = found.rows.iter().map(|entry| job(&reasons, entry)).collect();
+            let jobs: Result<Vec<_>, _> =
+                found.rows.iter().map(|entry| job(&reasons, &list.filter, entry)).collect();
             Ok((jobs?, found.next, total))
         })
         .await?;
@@ -77,6 +80,7 @@ async fn one_page(
 
 fn job(
     reasons: &WaitExplainer<'_>,
+    filter: &JobFilter,
     entry: &ListEntry,
 ) -> Result<pb::StoredJob, raftsman_state_machine::BaseError> {
     let mut job = views::job(reasons, &entry.view)?;
@@ -85,6 +89,12 @@ fn job(
         && let Some(overrides) = entry.view.run.as_ref().and_then(RunView::shown_overrides)
     {
         job.input_preview = input_preview(&entry.view.row.spec, Some(&overrides));
+    }
+    if filter.open_failures
+        && let (Some(run), Some(RunView { state: RunState::Ended(row), .. })) =
+            (&mut job.run, &entry.view.run)
+    {
+        run.failure_group = failure_group((entry.view.id, &entry.view.row.spec), row);
     }
     Ok(job)
 }
@@ -117,15 +127,7 @@ pub(crate) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter)
     filter.open_failures = request.open_failures || filter.failure_group.is_some();
     filter.job_type = request.job_type().to_domain();
     (filter.priority_min, filter.priority_max) = (request.priority_min, request.priority_max);
-    if request.job_ids.len() > IDS_MAX {
-        errors.add("job_ids", format!("has {} ids; at most {IDS_MAX} are allowed", request.job_ids.len()));
-    }
-    filter.ids = request
-        .job_ids
-        .iter()
-        .take(IDS_MAX)
-        .filter_map(|id| errors.record(parse_id("job_ids", id)))
-        .collect();
+    filter.ids = errors.job_ids(&request.job_ids);
     for state in request.states() {
         match views::state_filter(state) {
             Some(state) => filter.states.push(state),
@@ -245,6 +247,13 @@ pub(crate) struct FilterErrors(Vec<FieldError>);
 impl FilterErrors {
     pub(crate) fn add(&mut self, field: &'static str, problem: impl Into<String>) {
         self.0.push(FieldError::new(field, problem));
+    }
+
+    pub(crate) fn job_ids(&mut self, ids: &[String]) -> Vec<JobId> {
+        if ids.len() > IDS_MAX {
+            self.add("job_ids", format!("has {} ids; at most {IDS_MAX} are allowed", ids.len()));
+        }
+        ids.iter().take(IDS_MAX).filter_map(|id| self.record(parse_id("job_ids", id))).collect()
     }
 
     pub(crate) fn record<T>(&mut self, read: Result<T, FieldError>) -> Option<T> {

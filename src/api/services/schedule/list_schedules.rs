@@ -6,7 +6,9 @@ use raftsman_domain::{JobId, Millis, NodeGroup, Owner, Timestamp};
 use raftsman_jobtracker::health::Health;
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{pb, read_timestamp};
-use raftsman_state_machine::query::listing::schedules::{ScheduleCursor, ScheduleListRequest};
+use raftsman_state_machine::query::listing::schedules::{
+    FirstPass, ScheduleCursor, ScheduleListRequest, WINDOW_JOBS_MAX,
+};
 use raftsman_state_machine::schema::row::{JobRow, PeriodicRow};
 use raftsman_state_machine::{BaseError, JobFilter, LoadSnapshot, Rows, StateMachine};
 use tonic::{Request, Status};
@@ -41,6 +43,7 @@ async fn one_page(
         search: errors.search(&request.search),
         owner: errors.name("owner", &request.owner, Owner::new),
         tags: errors.tags(&request.tags),
+        ids: errors.job_ids(&request.job_ids),
         ..JobFilter::default()
     };
     let failed_since = request.failed_since_time.map(read_timestamp).transpose();
@@ -61,12 +64,17 @@ async fn one_page(
         cursor: filters.parse_cursor::<ScheduleCursor>(&request.page_token)?.unwrap_or_default(),
         limit: pagination::size(page_size),
     };
-    let note = |machine: &StateMachine| machine.tables().load_snapshot();
-    let read = |rows: &Rows<'_>, busy: LoadSnapshot| {
+    let note = |machine: &StateMachine| {
+        (machine.tables().load_snapshot(), machine.tables().schedule_signs().schedules())
+    };
+    let read = |rows: &Rows<'_>, (busy, count): (LoadSnapshot, usize)| {
         let indexes = tracker.index_reader();
         let health = tracker.health(rows, &busy, &indexes);
-        let page =
-            rows.schedules(&list, &|id, job, periodic| rank(request, (rows, &health), (id, job, periodic)))?;
+        let has_windows = count > WINDOW_JOBS_MAX || !request.page_token.is_empty();
+        let first = if has_windows { first_pass(request, &list, &health) } else { None };
+        let page = rows.schedules(&list, first.as_ref(), &|id, job, periodic| {
+            rank(request, (rows, &health), (id, job, periodic))
+        })?;
         let mut schedules = Vec::new();
         for entry in &page.rows {
             let Some(view) = rows.job_view(entry.job)? else { continue };
@@ -89,15 +97,45 @@ async fn one_page(
     Ok(pb::ListSchedulesResponse { schedules, next_page_token, read: mark })
 }
 
+/// Returns the jobs to list first, if the request asks for problems by its order or by a filter.
+fn first_pass(
+    request: &pb::ListSchedulesRequest,
+    list: &ScheduleListRequest,
+    health: &Health<'_>,
+) -> Option<FirstPass> {
+    let is_problem = |state| matches!(state, pb::ScheduleHealth::Failing | pb::ScheduleHealth::Overdue);
+    let needs_problem =
+        request.only_problems || !request.health.is_empty() && request.health().all(is_problem);
+    if !needs_problem && !is_by_health(request)
+        || !list.filter.ids.is_empty()
+        || !list.cursor.uses_first_pass()
+    {
+        return None;
+    }
+    let only = list.filter.node_group.as_ref();
+    let suspects = health
+        .suspect_schedules(|group| list.scope.has_group(group) && only.is_none_or(|only| only == group));
+    let rank_max = if needs_problem { u64::MAX } else { health_rank(pb::ScheduleHealth::Overdue) };
+    Some(FirstPass { suspects, rank_max, needs_problem })
+}
+
+fn is_by_health(request: &pb::ListSchedulesRequest) -> bool {
+    matches!(request.order(), pb::ScheduleOrder::Unspecified | pb::ScheduleOrder::Health)
+}
+
+/// The values of the enum are numbered from 1, the most urgent first.
+fn health_rank(state: pb::ScheduleHealth) -> u64 {
+    state as u64 - 1
+}
+
 /// Returns the place of a job in the requested order, or `None` if the request's filters of health exclude it.
 fn rank(
     request: &pb::ListSchedulesRequest,
     (rows, health): (&Rows<'_>, &Health<'_>),
     (id, job, periodic): (JobId, &Arc<JobRow>, &PeriodicRow),
 ) -> Result<Option<u64>, BaseError> {
-    let is_by_health = matches!(request.order(), pb::ScheduleOrder::Unspecified | pb::ScheduleOrder::Health);
     let mut state = pb::ScheduleHealth::Healthy;
-    if is_by_health || request.only_problems || !request.health.is_empty() {
+    if is_by_health(request) || request.only_problems || !request.health.is_empty() {
         let assessment = health.assess(id, job, Some(periodic))?;
         state = health.schedule_health(&assessment);
         let wants = |state: pb::ScheduleHealth| request.health.contains(&state.into());
@@ -112,8 +150,7 @@ fn rank(
         || Ok::<_, BaseError>(rows.run_summary(id)?.and_then(|summary| summary.recent.first().copied()));
     let descending = |value: Option<u64>| u64::MAX - value.unwrap_or(0);
     Ok(Some(match request.order() {
-        // The values of the enum are numbered from 1 in this order.
-        pb::ScheduleOrder::Unspecified | pb::ScheduleOrder::Health => state as u64 - 1,
+        pb::ScheduleOrder::Unspecified | pb::ScheduleOrder::Health => health_rank(state),
         pb::ScheduleOrder::Name => 0,
         pb::ScheduleOrder::NextTime => periodic
             .next_delayed_time()

@@ -19,9 +19,11 @@ use crate::alarm::offline::OfflineMonitor;
 use crate::alarm::readings;
 
 mod causes;
+mod completeness;
 mod failures;
 mod outcomes;
 mod problems;
+mod recovery;
 
 const NOTHING: [&str; 0] = [];
 

@@ -57,6 +57,9 @@ fn definition(source: &mut Source<'_>, at: u64) -> JobDefinition {
         1 => spec.secret_params = SecretParams::new(params(source)),
         2 => stored_secrets.push(PARAM.to_owned()),
         3 => spec.extension.secret_payload = true,
+        4 if spec.is_periodic() && !spec.is_on_demand() => {
+            spec.extension.close_failures = raftsman_domain::CloseFailures::OnSuccess;
+        }
         _ => {}
     }
     JobDefinition::new(Arc::new(spec), stored_secrets)

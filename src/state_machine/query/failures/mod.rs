@@ -1,7 +1,8 @@
 //! Decides which failures are open. `apply`, the listings and the health of jobs share these rules.
 //!
 //! A failure is open until its work succeeds or a person dismisses it. If a later run of the same work fails too, that run
-//! stands for both. The state is derived from the history, so it ends with the run's retention.
+//! stands for both. A schedule can also let a later success close it. The state is derived from the history, so it
+//! ends with the run's retention.
 
 mod cause;
 mod decisions;
@@ -18,7 +19,7 @@ pub(crate) use self::decisions::has_failed_by_decision;
 pub use self::programs::script_programs;
 pub use self::selection::{EndOfRun, FailureSelection};
 use crate::schema::key::Key;
-use crate::schema::row::{FinalState, HistoryRow, Row, SKIPPED_BY_RESTORE, SkipReason};
+use crate::schema::row::{FinalState, HistoryRow, Row};
 use crate::schema::run_summary::RunSummaryRow;
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
@@ -35,28 +36,6 @@ pub enum FailureState {
     Retrying,
     /// The run needs no attention, or has not failed at all.
     Closed,
-}
-
-impl HistoryRow {
-    /// Whether the run has failed, has an unknown outcome, or is the cancelled retry of a failure.
-    pub fn has_failed(&self) -> bool {
-        match self.final_state {
-            FinalState::Failed | FinalState::Dead => true,
-            FinalState::Cancelled => self.extension.outcome_unknown || self.extension.inherits_failure,
-            FinalState::Succeeded | FinalState::Skipped { .. } => false,
-        }
-    }
-
-    /// Whether a start deadline or a restore has dropped the run.
-    pub(crate) fn is_dropped(&self) -> bool {
-        matches!(self.final_state, FinalState::Skipped { reason, .. }
-            if reason == SkipReason::DeadlinePassed || self.error == SKIPPED_BY_RESTORE)
-    }
-
-    /// Whether a request to an on-demand job was dropped. A dropped retry does not count, because its original is open again.
-    pub(crate) fn is_dropped_trigger(&self, spec: &JobSpec) -> bool {
-        self.is_dropped() && spec.is_on_demand() && self.manual && self.extension.planned.is_none()
-    }
 }
 
 #[expect(clippy::missing_errors_doc, reason = "every method fails only if the disk cannot be read")]
@@ -145,13 +124,21 @@ pub(crate) fn state(
     if !spec.is_periodic() {
         return one_shot_state(get, run, row, spec);
     }
-    Ok(if is_repaired(get, run.job, row)? { FailureState::Closed } else { FailureState::Open })
+    let Some(Row::RunSummary(summary)) = get(&Key::RunSummary(run.job))? else {
+        return Ok(FailureState::Open);
+    };
+    let is_closed = has_repaired(&summary, row)
+        || summary.extension.closing_success.is_some_and(|success| success.closes(run, row));
+    Ok(if is_closed { FailureState::Closed } else { FailureState::Open })
 }
 
 pub(crate) fn is_repaired(get: RowSource<'_>, job: JobId, row: &HistoryRow) -> Result<bool, BaseError> {
-    Ok(row.extension.overrides.is_none()
-        && matches!(get(&Key::RunSummary(job))?, Some(Row::RunSummary(summary))
-            if summary.extension.successful_times.as_ref().is_some_and(|times| times.contains(row.planned()))))
+    Ok(matches!(get(&Key::RunSummary(job))?, Some(Row::RunSummary(summary)) if has_repaired(&summary, row)))
+}
+
+fn has_repaired(summary: &RunSummaryRow, row: &HistoryRow) -> bool {
+    row.extension.overrides.is_none()
+        && summary.extension.successful_times.as_ref().is_some_and(|times| times.contains(row.planned()))
 }
 
 /// The corrected version of a one-shot job is its next revision, or a newer job with its task id.

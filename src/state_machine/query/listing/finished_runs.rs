@@ -17,7 +17,7 @@ use crate::schema::key::Key;
 use crate::schema::row::Row;
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
-use crate::tables::secondary_index::{FinalStateKind, IdSet};
+use crate::tables::secondary_index::{EndKey, IdSet};
 
 /// Builds a key of a table that orders finished runs by end time.
 type KeyBuilder = fn(NodeGroup, Timestamp, RunId) -> Key;
@@ -83,7 +83,7 @@ impl Rows<'_> {
     /// dead-run table, which is read for `dead_groups`.
     pub(super) fn ended_with_outcome_before<'a>(
         &'a self,
-        outcomes: &[FinalStateKind],
+        outcomes: &[EndKey],
         (only, dead_groups): (Option<&NodeGroup>, &[NodeGroup]),
         from: Timestamp,
         before: EndCursor,

@@ -20,7 +20,7 @@ use crate::schema::key::Key;
 use crate::schema::row::{ActiveState, FinalState, JobRow, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
-use crate::tables::secondary_index::FinalStateKind;
+use crate::tables::secondary_index::{EndKey, FinalStateKind};
 use crate::tables::state::Tables;
 
 /// The collection that a listing reads, which also determines its order.
@@ -266,8 +266,10 @@ impl PageReader<'_> {
                     || outcomes.contains(&FinalStateKind::Succeeded))
                     && self.rows.scan(Bound::Included(&first), &end).next().transpose()?.is_some();
             let dead_groups = if has_dead { self.rows.groups_with_history(only)? } else { Vec::new() };
+            let key = if filter.open_failures { EndKey::Failure } else { EndKey::State };
+            let keys = Vec::from_iter(outcomes.into_iter().map(key));
             if let Some(ended) =
-                self.rows.ended_with_outcome_before(&outcomes, (only, dead_groups.as_slice()), from, before)
+                self.rows.ended_with_outcome_before(&keys, (only, dead_groups.as_slice()), from, before)
             {
                 return self.fill_page(ended.map(candidate));
             }

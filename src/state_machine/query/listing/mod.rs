@@ -27,6 +27,7 @@ pub mod schedules;
 pub mod set_members;
 pub(crate) mod unstarted;
 pub mod upcoming;
+mod watched_jobs;
 
 pub use audit::{AuditFilter, AuditView};
 pub use counts::{CountsSnapshot, LoadSnapshot, TrackerView};

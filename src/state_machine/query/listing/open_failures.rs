@@ -13,14 +13,15 @@ use crate::schema::level::Rule;
 use crate::schema::row::{HistoryRow, JobRow, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
-use crate::tables::secondary_index::FinalStateKind;
+use crate::tables::secondary_index::{EndKey, FinalStateKind};
 
 pub(super) const UNSUCCESSFUL: [FinalStateKind; 4] =
     [FinalStateKind::Dead, FinalStateKind::Failed, FinalStateKind::Cancelled, FinalStateKind::Skipped];
 /// How many runs a count examines for each final state, starting with the newest. The node groups share this number, so
 /// that one of them cannot hide the failures of the others.
 const EXAMINED_MAX: usize = 10_000;
-const EXAMINED_PER_GROUP_MIN: usize = 100;
+/// The node groups take turns of this many runs, and each gets at least one turn.
+const TURN_RUNS: usize = 100;
 
 /// A failure that is not closed.
 #[derive(Clone, Debug)]
@@ -50,6 +51,13 @@ pub struct OpenFailures {
     pub is_incomplete: bool,
 }
 
+/// The runs of one node group that a count examines.
+#[derive(Default)]
+struct Sample {
+    runs: Vec<RunId>,
+    has_more: bool,
+}
+
 impl Rows<'_> {
     /// Returns the failures of the jobs in `scope` that are not closed. Until other runs can be dismissed, only dead ones count.
     ///
@@ -61,14 +69,9 @@ impl Rows<'_> {
         let has_all = Rule::FailuresStayOpen.applies_at(self.meta().feature_level);
         let mut found = OpenFailures::default();
         for kind in UNSUCCESSFUL.into_iter().filter(|kind| has_all || *kind == FinalStateKind::Dead) {
-            let affected = Vec::from_iter(
-                groups.iter().filter(|group| self.failure_candidates(group, kind).next().is_some()),
-            );
-            let limit = (EXAMINED_MAX / affected.len().max(1)).max(EXAMINED_PER_GROUP_MIN);
-            for group in affected {
-                let (mut candidates, before) = (self.failure_candidates(group, kind), found.runs.len());
-                for cursor in candidates.by_ref().take(limit) {
-                    let run = cursor?.run;
+            for sample in self.sample_candidates(&groups, kind)? {
+                let before = found.runs.len();
+                for run in sample.runs {
                     if let Some(Row::History(row)) = self.get(&Key::History(run))?
                         && (FinalStateKind::from(row.final_state) == kind
                             || row.extension.pending_edit.is_some())
@@ -80,16 +83,39 @@ impl Rows<'_> {
                             .extend(self.open_failure(run, &row)?.filter(|open| scope.has_job(&open.spec)));
                     }
                 }
-                // Many cancelled or skipped runs are no sign of further failures.
-                let expects_more = matches!(kind, FinalStateKind::Dead | FinalStateKind::Failed)
-                    || found.runs.len() > before;
-                found.is_incomplete |= expects_more && candidates.next().is_some();
+                // The dropped occurrences of a schedule are no failures, so many skipped runs are no sign of further ones.
+                let expects_more = kind != FinalStateKind::Skipped || found.runs.len() > before;
+                found.is_incomplete |= expects_more && sample.has_more;
             }
         }
         Ok(found)
     }
 
-    /// Iterates, newest first, over runs that include those with this final state.
+    /// Returns the newest candidates of each node group. The groups that have few leave their share to the others.
+    fn sample_candidates(
+        &self,
+        groups: &[NodeGroup],
+        kind: FinalStateKind,
+    ) -> Result<Vec<Sample>, BaseError> {
+        let mut lists = Vec::from_iter(
+            groups.iter().map(|group| (self.failure_candidates(group, kind).peekable(), Sample::default())),
+        );
+        let mut taken = 0;
+        loop {
+            for (candidates, sample) in &mut lists {
+                for cursor in candidates.by_ref().take(TURN_RUNS) {
+                    sample.runs.push(cursor?.run);
+                    taken += 1;
+                }
+                sample.has_more = candidates.peek().is_some();
+            }
+            if taken >= EXAMINED_MAX || lists.iter().all(|(_, sample)| !sample.has_more) {
+                return Ok(lists.into_iter().map(|(_, sample)| sample).collect());
+            }
+        }
+    }
+
+    /// Iterates, newest first, over runs that include the open failures with this final state.
     fn failure_candidates<'a>(
         &'a self,
         group: &'a NodeGroup,
@@ -100,13 +126,13 @@ impl Rows<'_> {
         if kind == FinalStateKind::Dead {
             return self.newest_in(Key::DeadRun, group, from, before);
         }
-        self.ended_with_outcome_before(&[kind], (Some(group), &[]), from, before)
+        self.ended_with_outcome_before(&[EndKey::Failure(kind)], (Some(group), &[]), from, before)
             .unwrap_or_else(|| self.newest_in(Key::Finished, group, from, before))
     }
 
     fn open_failure(&self, run: RunId, row: &HistoryRow) -> Result<Option<OpenFailure>, BaseError> {
         // This spares most skipped and cancelled runs the read of their job.
-        if row.extension.dismissed || !row.has_failed() && !row.is_dropped() {
+        if !row.may_be_open_failure() {
             return Ok(None);
         }
         let Some(job) = self.job_row(run.job)? else { return Ok(None) };

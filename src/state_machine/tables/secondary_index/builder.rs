@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raftsman_domain::{JobId, NodeGroup, Position, RunId, Timestamp};
 
-use super::segment::{FinalStateKind, FinalStateSet, IndexKey, IndexSegment};
+use super::segment::{EndKey, EndKeySet, IndexKey, IndexSegment};
 use crate::collections::id_set::IdSet;
 use crate::schema::finished_index::FinishedBatch;
 use crate::schema::finished_index::FinishedRow;
@@ -40,13 +40,13 @@ fn active_run_range() -> (Key, Key) {
 #[derive(Default)]
 pub(crate) struct SegmentBuilder {
     jobs: JobsByKey,
-    ends: BTreeMap<(NodeGroup, FinalStateKind), Vec<u64>>,
+    ends: BTreeMap<(NodeGroup, EndKey), Vec<u64>>,
     purged_jobs: Vec<u64>,
     purged_groups: BTreeSet<NodeGroup>,
     /// The periodic jobs that changed, sorted.
     periodic_jobs: Vec<JobId>,
     /// The finished runs that did not succeed, sorted.
-    unsuccessful: Vec<(RunId, FinalStateKind)>,
+    unsuccessful: Vec<(RunId, EndKeySet)>,
 }
 
 /// Job ids by index key. Every job passes through here, and consecutive jobs usually have the same keys, so
@@ -73,7 +73,7 @@ impl JobsByKey {
             IndexKey::Ended(_) => 1,
             IndexKey::Tracker(_) => 2,
             IndexKey::Hour(_) => 3,
-            IndexKey::Suspended | IndexKey::Periodic | IndexKey::WasPeriodic => 4,
+            IndexKey::Suspended | IndexKey::Watched | IndexKey::Periodic | IndexKey::WasPeriodic => 4,
         };
         let last = self.last[category];
         let position = match self.jobs.get(last) {
@@ -146,11 +146,11 @@ impl IndexSegment {
             Ok(())
         })?;
         disk.ends(&mut |group, at, rows| {
-            let states = rows.iter().filter_map(|row| match row {
-                Some(Row::History(row)) => Some(row.final_state.into()),
+            let keys = rows.iter().filter_map(|row| match row {
+                Some(Row::History(row)) => Some(EndKeySet::of(row)),
                 Some(_) | None => None,
             });
-            builder.ends(group, at, FinalStateSet::of(states));
+            builder.ends(group, at, EndKeySet::union(keys));
         })?;
         Ok(builder.finish())
     }
@@ -169,7 +169,7 @@ impl SegmentBuilder {
             }
             (Key::History(run), Some(Row::History(row))) => {
                 if row.final_state != FinalState::Succeeded {
-                    self.unsuccessful.push((*run, row.final_state.into()));
+                    self.unsuccessful.push((*run, EndKeySet::of(row)));
                 }
                 // Skip the runs of periodic jobs. They are recognisable because finishing such a run also
                 // changes the periodic row.
@@ -180,8 +180,8 @@ impl SegmentBuilder {
             (Key::Finished(group, at, first), Some(Row::Finished(FinishedRow { runs, .. }))) => {
                 // The command that finished a run wrote both its history row and this row.
                 let runs = if runs.is_empty() { slice::from_ref(first) } else { runs };
-                let states = FinalStateSet::of(runs.iter().map(|run| self.final_state(*run)));
-                self.ends(group, *at, states);
+                let keys = EndKeySet::union(runs.iter().map(|run| self.end_keys(*run)));
+                self.ends(group, *at, keys);
             }
             (Key::Finished(group, _, first), None) if !first.is_whole() => {
                 self.purged_groups.insert(group.clone());
@@ -190,10 +190,10 @@ impl SegmentBuilder {
         }
     }
 
-    /// Returns the final state of a run whose history row was added earlier.
-    fn final_state(&self, run: RunId) -> FinalStateKind {
+    /// Returns the keys of a run whose history row was added earlier.
+    fn end_keys(&self, run: RunId) -> EndKeySet {
         let position = self.unsuccessful.binary_search_by_key(&run, |(run, _)| *run);
-        position.map_or(FinalStateKind::Succeeded, |position| self.unsuccessful[position].1)
+        position.map_or(EndKeySet::SUCCESS, |position| self.unsuccessful[position].1)
     }
 
     /// Finishes the segment and adds the buffer's range deletions.
@@ -219,6 +219,9 @@ impl SegmentBuilder {
         if row.suspended.is_some() {
             self.put(IndexKey::Suspended, id);
         }
+        if row.is_watched() {
+            self.put(IndexKey::Watched, id);
+        }
         if row.end_marker.is_some() {
             self.put(IndexKey::WasPeriodic, id);
         }
@@ -237,9 +240,9 @@ impl SegmentBuilder {
         }
     }
 
-    fn ends(&mut self, group: &NodeGroup, at: Timestamp, states: FinalStateSet) {
-        for state in states.iter() {
-            self.ends.entry((group.clone(), state)).or_default().push(at.as_millis());
+    fn ends(&mut self, group: &NodeGroup, at: Timestamp, keys: EndKeySet) {
+        for key in keys.iter() {
+            self.ends.entry((group.clone(), key)).or_default().push(at.as_millis());
         }
     }
 
@@ -322,5 +325,15 @@ impl DiskReader<'_> {
             if batches.len() < FINISHED_BATCH_ROWS { Ok(()) } else { visit_all(&mut batches) }
         })?;
         visit_all(&mut batches)
+    }
+}
+
+impl JobRow {
+    /// See [`IndexKey::Watched`].
+    fn is_watched(&self) -> bool {
+        let has_limit = self.spec.extension.allocated().is_some_and(|fields| {
+            fields.finish_within.is_some() || fields.notify.running_longer_than.is_some()
+        });
+        (has_limit || self.is_held()) && !self.spec.is_periodic()
     }
 }

@@ -18,7 +18,7 @@ use super::write_buffer::WriteBuffer;
 
 pub(crate) use crate::collections::id_set::IdSet;
 pub(crate) use builder::SegmentBuilder;
-pub(crate) use segment::{FinalStateKind, IndexKey, IndexSegment};
+pub(crate) use segment::{EndKey, FinalStateKind, IndexKey, IndexSegment};
 
 #[derive(Debug, Default)]
 pub struct SecondaryIndex {

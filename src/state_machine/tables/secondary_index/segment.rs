@@ -4,7 +4,7 @@
 //! applies, and a query checks each candidate's row. Adding a key therefore never needs the previous row.
 //!
 //! Finished runs are listed by end time. For them, the index holds the times at which runs of a node group
-//! finished in each final state.
+//! finished in each final state, and separately those of the runs that may be open failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::collections::id_set::IdSet;
 use crate::schema::key::Key;
-use crate::schema::row::FinalState;
+use crate::schema::row::{FinalState, HistoryRow};
 use crate::tables::base_store::{BaseError, BaseStore};
 use crate::tables::state::read_key;
 
@@ -33,6 +33,8 @@ pub(crate) enum IndexKey {
     /// A hash bucket of task ids; see [`IndexKey::of_task`].
     Task(u64),
     Suspended,
+    /// The job is a one-shot job that a restore holds, or whose notification policy has a time limit.
+    Watched,
     /// The job is periodic.
     Periodic,
     /// The job was periodic. The time and final state of its last run, if it had one, are not indexed and
@@ -66,19 +68,48 @@ impl FinalStateKind {
     ];
 }
 
-/// A set of final states.
-#[derive(Clone, Copy, Default)]
-pub(super) struct FinalStateSet([bool; FinalStateKind::ALL.len()]);
+/// A property by which finished runs can be looked up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum EndKey {
+    State(FinalStateKind),
+    /// The run has this final state and may be an open failure. Few cancelled or skipped runs are.
+    Failure(FinalStateKind),
+}
 
-impl FinalStateSet {
-    pub(super) fn of(states: impl Iterator<Item = FinalStateKind>) -> FinalStateSet {
-        let mut some = FinalStateSet::default();
-        states.for_each(|state| some.0[state as usize] = true);
-        some
+impl EndKey {
+    const FIRST: EndKey = EndKey::State(FinalStateKind::Succeeded);
+    const LAST: EndKey = EndKey::Failure(FinalStateKind::Skipped);
+
+    fn bit(self) -> u16 {
+        match self {
+            EndKey::State(state) => 1 << state as usize,
+            EndKey::Failure(state) => 1 << (FinalStateKind::ALL.len() + state as usize),
+        }
+    }
+}
+
+/// A set of [`EndKey`]s.
+#[derive(Clone, Copy, Default)]
+pub(super) struct EndKeySet(u16);
+
+impl EndKeySet {
+    /// The keys of a successful run.
+    pub(super) const SUCCESS: EndKeySet = EndKeySet(1 << FinalStateKind::Succeeded as usize);
+
+    pub(super) fn of(row: &HistoryRow) -> EndKeySet {
+        let state = row.final_state.into();
+        let failure = if row.may_be_open_failure() { EndKey::Failure(state).bit() } else { 0 };
+        EndKeySet(EndKey::State(state).bit() | failure)
     }
 
-    pub(super) fn iter(self) -> impl Iterator<Item = FinalStateKind> {
-        FinalStateKind::ALL.into_iter().filter(move |state| self.0[*state as usize])
+    pub(super) fn union(sets: impl Iterator<Item = EndKeySet>) -> EndKeySet {
+        EndKeySet(sets.fold(0, |all, set| all | set.0))
+    }
+
+    pub(super) fn iter(self) -> impl Iterator<Item = EndKey> {
+        let all =
+            FinalStateKind::ALL.into_iter().flat_map(|state| [EndKey::State(state), EndKey::Failure(state)]);
+        all.filter(move |key| self.0 & key.bit() != 0)
     }
 }
 
@@ -108,8 +139,8 @@ impl IndexKey {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IndexSegment {
     pub(super) jobs: BTreeMap<IndexKey, Arc<IdSet>>,
-    /// The times, in milliseconds, at which runs of a node group finished in each final state.
-    pub(super) ends: BTreeMap<(NodeGroup, FinalStateKind), Arc<IdSet>>,
+    /// The times, in milliseconds, at which runs of a node group finished with each key.
+    pub(super) ends: BTreeMap<(NodeGroup, EndKey), Arc<IdSet>>,
     /// Purged jobs that have not been removed from the sets yet.
     pub(super) purged_jobs: Vec<u64>,
     /// Purged half-open id ranges that have not been removed from the sets yet.
@@ -129,18 +160,14 @@ impl IndexSegment {
         is_some.then(|| self.jobs.range(from..=to)).into_iter().flatten().map(|(_, jobs)| jobs)
     }
 
-    /// Returns the times at which runs finished in one of these states, for one node group or for all.
-    pub(crate) fn ends(
-        &self,
-        only: Option<&NodeGroup>,
-        states: &[FinalStateKind],
-    ) -> Vec<(&NodeGroup, &Arc<IdSet>)> {
+    /// Returns the times at which runs finished with one of these keys, for one node group or for all.
+    pub(crate) fn ends(&self, only: Option<&NodeGroup>, keys: &[EndKey]) -> Vec<(&NodeGroup, &Arc<IdSet>)> {
         let Some(group) = only else {
-            let wanted = self.ends.iter().filter(|((_, state), _)| states.contains(state));
+            let wanted = self.ends.iter().filter(|((_, key), _)| keys.contains(key));
             return wanted.map(|((group, _), times)| (group, times)).collect();
         };
-        let of_group = |state: &FinalStateKind| self.ends.get_key_value(&(group.clone(), *state));
-        states.iter().filter_map(of_group).map(|((group, _), times)| (group, times)).collect()
+        let of_group = |key: &EndKey| self.ends.get_key_value(&(group.clone(), *key));
+        keys.iter().filter_map(of_group).map(|((group, _), times)| (group, times)).collect()
     }
 
     /// Merges a newer segment into this one.
@@ -184,7 +211,7 @@ impl IndexSegment {
     }
 
     fn remove_purged_end_times(&mut self, base: &dyn BaseStore, group: &NodeGroup) -> Result<(), BaseError> {
-        let all = (group.clone(), FinalStateKind::Succeeded)..=(group.clone(), FinalStateKind::Skipped);
+        let all = (group.clone(), EndKey::FIRST)..=(group.clone(), EndKey::LAST);
         let known = self.ends.range(all.clone());
         let Some(since) = known.filter_map(|(_, times)| times.ceiling(0)).min() else { return Ok(()) };
         // Start at the oldest indexed time, to avoid scanning the tombstones of earlier deletions.

@@ -33,7 +33,7 @@ const SCHEDULES: &[&str] = &[
     "cron: {expression: '0 3 * * *'}",
     "!cron: {expression: '0 3 * * *', calendar: office, shift: 1}",
     "!on_demand: true",
-    "!!repeat: {interval: 90d, fixed_delay: true, count_runs: true}",
+    "!!repeat: {interval: 90d, fixed_delay: true, count_runs: true}, close_failures: on_success",
 ];
 /// `GATE` marks a step that has the job's gate.
 const SHAPES: &[&str] = &[

@@ -148,34 +148,6 @@ fn dropped_occurrence_is_reported_until_a_run_starts() {
 }
 
 #[test]
-fn list_that_misses_the_jobs_of_a_summary_alarm_is_incomplete() {
-    // A search scans 10,000 periodic jobs, and five similar problems have their own alarms.
-    for (healthy, skipped, listed, is_incomplete) in
-        [(0, 20, 20, false), (10_000, 5, 5, false), (10_000, 20, 1, true)]
-    {
-        let mut harness = Harness::new();
-        let tenant = |n: usize| {
-            let first = Some(Timestamp::from_millis(if n < healthy { DAY * 1000 } else { 0 }));
-            let schedule =
-                Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(DAY), count: None, first });
-            let start_deadline = Some(Millis::from_secs(5));
-            Arc::new(JobSpec { schedule, start_deadline, ..one_shot(&format!("t{n}")) })
-        };
-        for jobs in Vec::from_iter((0..healthy + skipped).map(tenant)).chunks(1000) {
-            let submit = Submit { request: RequestKey::None, jobs: jobs.to_vec(), rejected: Vec::new() };
-            harness.apply(0, Command::Submit(submit));
-        }
-        harness.apply(0, Command::Tick);
-        harness.apply(20, Command::Tick);
-        for second in 21..27 {
-            harness.evaluate(second);
-        }
-        let found = harness.monitor.search(&harness.fixture.machine, Timestamp::from_millis(27_000));
-        assert_eq!((found.problems.len(), found.is_incomplete), (listed, is_incomplete), "{skipped} skipped");
-    }
-}
-
-#[test]
 fn failed_step_is_reported_while_another_branch_waits_unless_it_is_optional() {
     for (optional, expected) in [(false, &["raise step_failed trade/close"][..]), (true, &NOTHING)] {
         let mut harness = Harness::new();
