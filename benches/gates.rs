@@ -105,7 +105,9 @@ async fn bench() -> anyhow::Result<()> {
     if options.selects("tripped") {
         samples.tripped_against_free = beside_tripped_keys(&options).await?;
     }
-    if let Some(baseline) = options.baseline.as_deref().filter(|_| options.selects("baseline")) {
+    if let Some(baseline) = &options.baseline
+        && options.selects("baseline")
+    {
         samples.new_against_baseline = against_baseline(&options, baseline).await?;
     }
     report(&options, &samples)
@@ -202,10 +204,12 @@ async fn beside_tripped_keys(options: &Options) -> anyhow::Result<Vec<f64>> {
     for cluster in [&tripped, &free] {
         cluster.client.set_gate(GROUP, GATE, limits.clone()).await?;
     }
-    // Each key has two runs, whose failures trip it. Both are ready again after their backoff.
+    // Each key has two runs, whose failures trip it. Both are ready again after their backoff. Their task ids sort before
+    // those of the load. Otherwise only this cluster would read the disk for each submit, as for task ids that do not ascend.
     let failing = |number| {
         let job = tripped.client.submit_raw("fail", "").node_group(GROUP).priority(1);
-        job.retry(Retry::fixed(100, Duration::from_secs(5)))
+        job.task_id(format!("-{number:08}"))
+            .retry(Retry::fixed(100, Duration::from_secs(5)))
             .gate(GATE)
             .gate_key(format!("off-{:011}", number / 2))
     };
