@@ -9,26 +9,32 @@ use serde_json::json;
 
 use super::super::GlobalOptions;
 use super::super::cluster::confirm;
-use super::super::common::connect::{new_idempotency, selections};
+use super::super::common::connect::selections;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::output::{
     Row, Shape, column, counted, ignore_closed_pipe, print_stderr, printable,
 };
 use super::bulk_preview::retriable;
+use super::bulk_progress::{BATCH_SIZE, Progress, Repeat};
 use super::bulk_targets::{Targets, jobs_of, sample};
-use super::plan::{PLANS_LEVEL, item_lines, print_plan_warnings, print_warnings};
+use super::plan::{PLANS_LEVEL, item_lines, print_plan_warnings};
 use super::show::Filter;
 
-/// The number of ids per request. Progress is printed after each request.
-const BATCH_SIZE: usize = 1_000;
 /// The outcomes of runs that a bulk action skips by design. They are listed but do not count as failures.
 const SKIPPED: [&str; 4] = ["ALREADY_RETRIED", "ALREADY_DISMISSED", "AWAITING_APPROVAL", "JOB_IS_LIVE"];
 
+/// Why an action cannot reach all matches.
+const TRUNCATED: &str = "this JobTracker selects only the oldest 100,000 matches; reach the others with a narrower filter, such as \
+                         --state or --created-since, or upgrade the JobTrackers";
+
 /// Apply an action to all jobs that match a filter
 ///
-/// The matching jobs are selected and counted first, up to 100,000. Jobs that match later are not
-/// affected. The command continues across leader changes, and lists the ids that were rejected or
-/// skipped. Exits 6 if any id was rejected; a skipped run does not count as a failure.
+/// All matching jobs are selected and counted first. Jobs that match later are not affected. The
+/// command shows its progress, continues across leader changes, and lists the ids that were rejected
+/// or skipped. Exits 6 if any id was rejected; a skipped run does not count as a failure.
+///
+/// If the command is interrupted, repeat it to do the rest. The exceptions are `trigger` and the
+/// `retry` of successful runs: a repeat runs those jobs again, so they list the ids that are left.
 ///
 /// `retry` skips runs that were already retried or dismissed. When --queue selects runs, `delete` and
 /// `cancel` skip the runs of active periodic jobs and the finished runs of any active job.
@@ -93,6 +99,18 @@ impl BulkAction {
     fn name(self) -> String {
         self.to_possible_value().expect("every action has a name").get_name().to_owned()
     }
+
+    /// A retry closes the failure that it repeats, but the new run of a successful one matches the same filter.
+    fn repeat(self, filter: &pb::ListJobsRequest) -> Repeat {
+        let may_succeed =
+            filter.states.is_empty() || filter.states().any(|state| state == pb::JobState::Succeeded);
+        let selects_successes = filter.queue() == pb::Queue::Finished && may_succeed;
+        if self == BulkAction::Trigger || self == BulkAction::Retry && selects_successes {
+            Repeat::RunsJobsAgain
+        } else {
+            Repeat::DoesTheRest
+        }
+    }
 }
 
 impl Bulk {
@@ -100,7 +118,13 @@ impl Bulk {
         let client = global.connect.client().await?;
         let (action, filter) = (self.act, self.filter()?);
         self.filter.require_support(&client).await?;
-        let Targets { ids, skipped } = Targets::of(&client, action.into(), filter).await?;
+        let repeat = action.repeat(&filter);
+        let Targets { ids, skipped, rejected, is_truncated } =
+            Targets::of(&client, action.into(), filter).await?;
+        let matches = ids.len() + rejected.len();
+        if is_truncated {
+            print_stderr(format_args!("warning: {TRUNCATED}"));
+        }
         if !skipped.is_empty() {
             let (count, name) = (counted(skipped.len(), "run", "runs"), action.name());
             print_stderr(format_args!(
@@ -124,26 +148,58 @@ impl Bulk {
             } else {
                 String::new()
             };
-            print_stderr(format_args!("{} match{retried}; dry run, nothing changed", ids.len()));
+            print_counts_by_reason(&rejected, "would be rejected");
+            print_stderr(format_args!("{matches} match{retried}; dry run, nothing changed"));
             return Ok(global.output().print(Shape::Many, &[column("ID")], &rows)?);
         }
-        if ids.is_empty() {
+        if matches == 0 && !is_truncated {
             print_stderr("nothing matches");
             return print_rejected(global, &[]);
         }
         if !self.yes {
-            if matches!(action, BulkAction::Retry | BulkAction::Trigger) {
-                self.preview(&client, &ids).await?;
-            }
-            let sample = sample(&client, &shown).await?;
-            confirm(&format!("{} all {} matches: {sample}", action.name(), ids.len()), false)?;
+            self.ask(&client, &ids, &shown, &rejected).await?;
         }
-        let rejected = apply_in_batches(&client, action, &ids, &self.reason).await?;
-        print_rejected(global, &rejected)?;
-        match rejected.iter().filter(|one| !SKIPPED.contains(&one.outcome.as_str())).count() {
+        let act = pb::JobAct::from(action).into();
+        let request = pb::ActOnJobsRequest { act, reason: self.reason.clone(), ..Default::default() };
+        let mut progress = Progress::new(action.name(), &ids, rejected);
+        let outcome = progress.apply(&client, &request).await;
+        if outcome.is_err() {
+            progress.report_unfinished(repeat);
+        }
+        if outcome.is_ok() || !progress.rejected.is_empty() {
+            print_rejected(global, &progress.rejected)?;
+        }
+        outcome?;
+        let unfinished = format!("{} did not finish: {TRUNCATED}", action.name());
+        match progress.rejected.iter().filter(|one| !SKIPPED.contains(&one.outcome.as_str())).count() {
+            0 if is_truncated => Err(Failure::Failed(anyhow::anyhow!(unfinished))),
             0 => Ok(()),
-            count => Err(Failure::Conflict(format!("{count} of {} were rejected", ids.len()))),
+            count if is_truncated => {
+                Err(Failure::Conflict(format!("{count} of {matches} were rejected, and {unfinished}")))
+            }
+            count => Err(Failure::Conflict(format!("{count} of {matches} were rejected"))),
         }
+    }
+
+    /// Asks for the confirmation of `ids`, which the user sees as `shown`.
+    async fn ask(
+        &self,
+        client: &JobClient,
+        ids: &[String],
+        shown: &[String],
+        rejected: &[pb::RefusedAct],
+    ) -> CommandResult {
+        if matches!(self.act, BulkAction::Retry | BulkAction::Trigger) {
+            self.preview(client, ids).await?;
+        }
+        print_counts_by_reason(rejected, "would be rejected");
+        let count = match rejected.len() {
+            0 => format!("all {}", ids.len()),
+            others => format!("{} of {}", ids.len(), ids.len() + others),
+        };
+        let names =
+            if shown.is_empty() { String::new() } else { format!(": {}", sample(client, shown).await?) };
+        confirm(&format!("{} {count} matches{names}", self.act.name()), false)
     }
 
     /// Prints the server's warnings and, in a dry run, its plan. Returns the ids that it would refuse, or `None` if it is too old.
@@ -221,52 +277,20 @@ impl Bulk {
 
 /// Removes the refused ids, and reports their number by reason.
 fn without_refused(mut ids: Vec<String>, refused: &[pb::RefusedAct]) -> Vec<String> {
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    for one in refused {
-        *counts.entry(one.message.trim_start_matches("was ")).or_default() += 1;
-    }
-    for (reason, count) in counts {
-        print_stderr(format_args!("{count} would not be retried: {}", printable(reason)));
-    }
+    print_counts_by_reason(refused, "would not be retried");
     let refused = BTreeSet::from_iter(refused.iter().map(|one| &one.id));
     ids.retain(|id| !refused.contains(id));
     ids
 }
 
-async fn apply_in_batches(
-    client: &JobClient,
-    action: BulkAction,
-    ids: &[String],
-    reason: &str,
-) -> Result<Vec<pb::RefusedAct>, Failure> {
-    let (mut rejected, mut processed) = (Vec::new(), 0);
-    for batch in ids.chunks(BATCH_SIZE) {
-        let request = |ids| pb::ActOnJobsRequest {
-            act: pb::JobAct::from(action).into(),
-            ids,
-            reason: reason.to_owned(),
-            idempotency: new_idempotency(),
-            dry_run: false,
-        };
-        let call = async |via, request| selections(via).act_on_jobs(request).await;
-        let response = match client.call(request(batch.to_vec()), call).await {
-            // Released JobTrackers delete by job id only.
-            Err(error) if action == BulkAction::Delete && error.reason() == Some(Reason::InvalidArgument) => {
-                client.call(request(jobs_of(batch.to_vec())), call).await
-            }
-            response => response,
-        }?;
-        print_warnings(response.plan.as_ref());
-        rejected.extend(response.refused);
-        processed += batch.len();
-        print_stderr(format_args!(
-            "{}: {processed} of {}, {} rejected",
-            action.name(),
-            ids.len(),
-            rejected.len()
-        ));
+fn print_counts_by_reason(refused: &[pb::RefusedAct], consequence: &str) {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for one in refused {
+        *counts.entry(one.message.trim_start_matches("was ")).or_default() += 1;
     }
-    Ok(rejected)
+    for (reason, count) in counts {
+        print_stderr(format_args!("{count} {consequence}: {}", printable(reason)));
+    }
 }
 
 const REJECTED_COLUMNS: [super::Column; 3] = [column("ID"), column("OUTCOME"), column("MESSAGE")];
@@ -311,6 +335,25 @@ mod tests {
         assert!(filter("delete").unwrap_err().contains("--all"));
         assert_eq!(filter("delete --all"), Ok(pb::ListJobsRequest::default()));
         assert_eq!(filter("delete -g trade").unwrap().node_group, "trade");
+    }
+
+    #[test]
+    fn only_triggers_and_retries_of_successes_cannot_be_repeated() {
+        let repeat = |line: &str| {
+            let action = BulkAction::from_str(line.split(' ').next().unwrap(), false).unwrap();
+            action.repeat(&filter(line).unwrap())
+        };
+        for line in ["trigger --all", "retry --queue finished", "retry --queue finished --state succeeded"] {
+            assert_eq!(repeat(line), Repeat::RunsJobsAgain, "{line}");
+        }
+        for line in [
+            "delete --queue finished",
+            "retry --all",
+            "retry --open-failures",
+            "retry --queue finished --state failed",
+        ] {
+            assert_eq!(repeat(line), Repeat::DoesTheRest, "{line}");
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman_client::{ClientError, JobClient};
+use raftsman_domain::{JobId, RunId};
 use raftsman_protocol::pb;
 
 use super::super::common::connect::{jobs, selections};
@@ -15,11 +16,16 @@ const FILTER_IDS_MAX: usize = 1_000;
 /// The number of targets that the confirmation prompt names.
 const SHOWN_MAX: usize = 10;
 
-/// The ids to act on, and the selected runs that are skipped because their job is active.
 #[derive(Debug, Default)]
 pub(super) struct Targets {
+    /// The ids to act on.
     pub(super) ids: Vec<String>,
+    /// The selected runs that are skipped because their job is active.
     pub(super) skipped: Vec<String>,
+    /// The matches that the server already knows it would reject.
+    pub(super) rejected: Vec<pb::RefusedAct>,
+    /// Whether there are more matches, which a JobTracker without paginated selections cannot return.
+    pub(super) is_truncated: bool,
 }
 
 impl Targets {
@@ -28,21 +34,15 @@ impl Targets {
         action: pb::JobAct,
         filter: pb::ListJobsRequest,
     ) -> Result<Targets, Failure> {
-        let mut selected = select(client, filter.clone()).await?;
+        let mut selected = select(client, action, filter.clone()).await?;
         if filter.filters_by_metadata() {
             selected.ids = with_matching_metadata(client, selected.ids, &filter).await?;
-        }
-        if selected.more {
-            print_stderr(format_args!(
-                "only the first {} matches were selected; run the command again for the rest",
-                selected.ids.len()
-            ));
         }
         let (ids, skipped) = match action {
             pb::JobAct::Terminate | pb::JobAct::Dismiss => (selected.ids, Vec::new()),
             pb::JobAct::Retry => (with_last_runs(client, selected.ids, filter).await?, Vec::new()),
             pb::JobAct::Cancel | pb::JobAct::Delete => {
-                let active = active_jobs(client, &selected.ids, filter.queue()).await?;
+                let active = active_jobs(client, action, &selected.ids, filter.queue()).await?;
                 let is_skipped = |id: &String| id.contains('/') && active.contains(job_of(id));
                 let (skipped, ids) = selected.ids.into_iter().partition(is_skipped);
                 // The server checks the run again when it deletes, since the job may have been retried meanwhile.
@@ -52,7 +52,7 @@ impl Targets {
                 (jobs_of(selected.ids), Vec::new())
             }
         };
-        Ok(Targets { ids, skipped })
+        Ok(Targets { ids, skipped, rejected: selected.refused, is_truncated: selected.more })
     }
 }
 
@@ -125,6 +125,7 @@ async fn with_matching_metadata(
 /// active jobs, and otherwise the active periodic ones.
 async fn active_jobs(
     client: &JobClient,
+    action: pb::JobAct,
     ids: &[String],
     queue: pb::Queue,
 ) -> Result<BTreeSet<String>, Failure> {
@@ -140,7 +141,7 @@ async fn active_jobs(
         for job_type in job_types {
             let (job_ids, states, job_type) = (job_ids.to_vec(), states.clone(), (*job_type).into());
             let filter = pb::ListJobsRequest { job_ids, states, job_type, ..Default::default() };
-            active.extend(select(client, filter).await?.ids);
+            active.extend(select(client, action, filter).await?.ids);
         }
     }
     Ok(active)
@@ -159,10 +160,12 @@ async fn with_last_runs(
         return Ok(ids);
     }
     let filter = pb::ListJobsRequest { states, ..filter };
-    let ended_jobs: BTreeSet<String> = select(client, filter.clone()).await?.ids.into_iter().collect();
+    let ended_jobs: BTreeSet<String> =
+        select(client, pb::JobAct::Retry, filter.clone()).await?.ids.into_iter().collect();
     // A trigger may have replaced the input of the last run.
     let (queue, input_contains) = (pb::Queue::Finished.into(), String::new());
-    let runs = select(client, pb::ListJobsRequest { queue, input_contains, ..filter }).await?;
+    let runs =
+        select(client, pb::JobAct::Retry, pb::ListJobsRequest { queue, input_contains, ..filter }).await?;
     // Runs are listed in ascending order, so the map keeps each job's last run. If the list is truncated,
     // that run may be missing.
     let last: BTreeMap<&str, &String> = runs.ids.iter().map(|run| (job_of(run), run)).collect();
@@ -173,20 +176,59 @@ async fn with_last_runs(
     Ok(ids.into_iter().map(last_run).collect())
 }
 
-async fn select(client: &JobClient, filter: pb::ListJobsRequest) -> Result<pb::SelectJobsResponse, Failure> {
-    let call = async |via, request| selections(via).select_jobs(request).await;
-    let selected = client
-        .read(pb::SelectJobsRequest { filter: Some(filter.clone()), ..Default::default() }, call)
-        .await?;
-    match filter.ignored_input_filter(selected.input_searched) {
-        Some(error) => Err(ClientError::Refused(error).into()),
-        None => Ok(selected),
+/// Joins all pages of a selection. `more` stays true only if an older JobTracker has truncated it.
+async fn select(
+    client: &JobClient,
+    action: pb::JobAct,
+    filter: pb::ListJobsRequest,
+) -> Result<pb::SelectJobsResponse, Failure> {
+    let mut all = pb::SelectJobsResponse::default();
+    let mut request =
+        pb::SelectJobsRequest { filter: Some(filter.clone()), act: action.into(), ..Default::default() };
+    loop {
+        let call = async |via, request| selections(via).select_jobs(request).await;
+        let page = client.read(request.clone(), call).await?;
+        if let Some(error) = filter.ignored_input_filter(page.input_searched) {
+            return Err(ClientError::Refused(error).into());
+        }
+        if !request.page_token.is_empty() && page.more && page.next_page_token.is_empty() {
+            // During an upgrade, an older JobTracker has ignored the token and started again.
+            return Ok(page);
+        }
+        all.ids.extend(page.ids);
+        all.refused.extend(page.refused);
+        if page.next_page_token.is_empty() {
+            all.more = page.more;
+            break;
+        }
+        request.page_token = page.next_page_token;
+        print_stderr(format_args!("selecting: {} so far", all.ids.len() + all.refused.len()));
     }
+    if !request.page_token.is_empty() {
+        all.ids = in_submission_order(all.ids);
+        // An older JobTracker that returned everything as the last page has also selected what earlier pages rejected.
+        let refused = BTreeSet::from_iter(all.refused.iter().map(|one| &one.id));
+        all.ids.retain(|id| !refused.contains(id));
+    }
+    Ok(all)
+}
+
+/// Sorts the ids like those of one page, and removes the duplicates of runs that have moved in their queue.
+fn in_submission_order(mut ids: Vec<String>) -> Vec<String> {
+    ids.sort_by_cached_key(|id| (id.parse::<RunId>().ok(), id.parse::<JobId>().ok()));
+    ids.dedup();
+    ids
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pages_are_joined_in_submission_order() {
+        let ids = ["10.0/10", "10.0", "9.12/0", "10.0/2", "9.2", "10.0/10"].map(String::from).to_vec();
+        assert_eq!(in_submission_order(ids), ["9.2", "10.0", "9.12/0", "10.0/2", "10.0/10"]);
+    }
 
     #[test]
     fn job_with_several_matching_runs_is_selected_once() {

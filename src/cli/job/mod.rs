@@ -5,6 +5,7 @@ mod approve;
 mod backfill;
 mod bulk;
 mod bulk_preview;
+mod bulk_progress;
 mod bulk_targets;
 mod cancel;
 mod checkpoints;

@@ -221,6 +221,9 @@ fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Sc
         }
         Some(field) => {
             let field = input.get_field_by_name(field).expect("a rule names a field");
+            for other in free.iter().filter(|other| **other != field && other.name() != "idempotency") {
+                query(other, other.name(), &|_| false, &mut parameters, types);
+            }
             let schema = types.value_schema(&field, &field.kind());
             operation["requestBody"] =
                 json!({ "required": true, "content": { "application/json": { "schema": schema } } });

@@ -194,6 +194,14 @@ fn commands_and_rows_have_their_released_bytes() {
         events,
         [summary, AuditEvent::BulkDetail(AuditedJob { id: jobs[0], node_group: group(), task_id }, event)]
     );
-    expect![[r#""#]].assert_eq(&bytes.iter().map(|bytes| format!("{bytes:x}\n")).collect::<String>());
+    expect![[r#"
+        2e012700000000000000010024b4011a00000000000000016217b5010d000000000000000201720001fc00001000000000
+        b50102000000000000000101
+        0f010800000000000000fc40420f00000f00
+        0f010900000000000000fc40420f00000e0101
+        27011300000000000000fc40420f0001000f0001057472616465010000
+        27011900000000000000fc40420f00010010fc00001000057472616465026630000000
+    "#]]
+    .assert_eq(&bytes.iter().map(|bytes| format!("{bytes:x}\n")).collect::<String>());
     assert!(decode_command(encode_command(&in_bulk("b", command))).is_err(), "wrappers do not nest");
 }
