@@ -3,8 +3,9 @@
 mod set_target;
 
 use clap::Subcommand;
-use raftsman_client::ClientError;
+use raftsman_client::{ClientError, JobClient};
 use raftsman_domain::Millis;
+use raftsman_domain::level::V0_1_3;
 use raftsman_protocol::pb::alarm_service_client::AlarmServiceClient;
 use raftsman_protocol::{duration, pb};
 
@@ -79,6 +80,7 @@ enum Subcommands {
     /// Examples:
     ///   raftsman alarm silence backlog_age trade --for 2h
     ///   raftsman alarm silence tasktracker_offline --for 30m --by alice
+    ///   raftsman alarm silence --all --for 2h --reason 'database upgrade'
     #[command(verbatim_doc_comment)]
     Silence {
         #[command(flatten)]
@@ -86,14 +88,18 @@ enum Subcommands {
         /// How long the silence lasts, at most 90 days
         #[arg(long = "for", value_name = "DURATION", default_value = "1h")]
         span: Millis,
+        /// Reason for the silence of all alarms
+        #[arg(long, conflicts_with = "rule")]
+        reason: Option<String>,
         /// Name to record as the author of the silence. Default: cli@HOSTNAME
         #[arg(long, value_name = "NAME")]
         by: Option<String>,
     },
     /// End a silence early
     ///
-    /// Example:
+    /// Examples:
     ///   raftsman alarm unsilence backlog_age trade
+    ///   raftsman alarm unsilence --all
     #[command(verbatim_doc_comment)]
     Unsilence {
         #[command(flatten)]
@@ -129,7 +135,11 @@ struct List {
 #[derive(Debug, clap::Args)]
 struct AlarmSelector {
     /// Alarm rule, such as backlog_age
-    rule: String,
+    #[arg(required_unless_present = "all", conflicts_with = "all")]
+    rule: Option<String>,
+    /// The silence of all alarms, which is separate from those of single rules; needs a token without a scope
+    #[arg(long)]
+    all: bool,
     /// Alarm subject, such as a node group. Default: all subjects of the rule
     subject: Option<String>,
 }
@@ -164,7 +174,8 @@ const TARGETS: [Column; 12] = [
     column("MERGED"),
     column("REPORTS"),
 ];
-const SILENCES: [Column; 4] = [column("RULE"), column("SUBJECT"), column("UNTIL"), column("BY")];
+const SILENCES: [Column; 5] =
+    [column("RULE"), column("SUBJECT"), column("UNTIL"), column("BY"), column("REASON")];
 
 impl AlarmCommand {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
@@ -182,7 +193,9 @@ impl AlarmCommand {
                 let rows: Vec<_> = response.silences.iter().map(silence).collect();
                 Ok(global.output().print(Shape::Many, &SILENCES, &rows)?)
             }
-            Subcommands::Silence { alarm: selector, span, by } => selector.silence(global, span, by).await,
+            Subcommands::Silence { alarm: selector, span, reason, by } => {
+                selector.silence(global, span, reason, by).await
+            }
             Subcommands::Unsilence { alarm: selector, by } => selector.unsilence(global, by).await,
             Subcommands::Test { target } => test(global, target).await,
         }
@@ -227,15 +240,30 @@ impl List {
 }
 
 impl AlarmSelector {
-    async fn silence(self, global: &GlobalOptions, span: Millis, by: Option<String>) -> CommandResult {
+    /// Returns the rule for a request, where `all` stands for every rule.
+    async fn rule(&self, client: &JobClient) -> Result<String, Failure> {
+        if self.all {
+            client.require_feature_level(V0_1_3, "the silence of all alarms").await?;
+        }
+        Ok(self.rule.clone().unwrap_or_else(|| "all".to_owned()))
+    }
+
+    async fn silence(
+        self,
+        global: &GlobalOptions,
+        span: Millis,
+        reason: Option<String>,
+        by: Option<String>,
+    ) -> CommandResult {
+        let client = global.connect.client().await?;
         let request = pb::SilenceAlarmRequest {
-            rule: self.rule,
+            rule: self.rule(&client).await?,
             subject: self.subject.unwrap_or_default(),
             span: Some(duration(span)),
             by: author(by),
             idempotency: new_idempotency(),
+            reason: reason.unwrap_or_default(),
         };
-        let client = global.connect.client().await?;
         let call = async |via, request| AlarmServiceClient::new(via).silence_alarm(request).await;
         let response = client.call(request.clone(), call).await?;
         if !request.subject.is_empty() && is_unknown_subject(global, &request).await.unwrap_or(false) {
@@ -255,14 +283,13 @@ impl AlarmSelector {
     }
 
     async fn unsilence(self, global: &GlobalOptions, by: Option<String>) -> CommandResult {
-        let subject = self.subject.unwrap_or_default();
+        let client = global.connect.client().await?;
         let request = pb::UnsilenceAlarmRequest {
-            rule: self.rule,
-            subject,
+            rule: self.rule(&client).await?,
+            subject: self.subject.unwrap_or_default(),
             by: author(by),
             idempotency: new_idempotency(),
         };
-        let client = global.connect.client().await?;
         let call = async |via, request| AlarmServiceClient::new(via).unsilence_alarm(request).await;
         let response = client.call(request.clone(), call).await?;
         self::print_result(global, &response, &request.rule, &request.subject, "not silenced")
@@ -414,6 +441,7 @@ fn silence(silence: &pb::Silence) -> Row<JsonObject> {
             subject_or_all(&silence.subject),
             json::time(silence.until_time),
             silence.by.clone(),
+            silence.reason.clone(),
         ],
         json: json::to_json(silence),
     }

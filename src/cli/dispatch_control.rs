@@ -3,17 +3,22 @@
 use std::time::Duration;
 
 use raftsman_client::JobClient;
+use raftsman_domain::level::V0_1_3;
 use raftsman_protocol::pb;
 
 use super::GlobalOptions;
 use super::common::connect::{new_idempotency, nodes};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, Record};
-use super::common::output::{Row, Shape, column, print_stderr};
+use super::common::output::{Row, Shape, column, print_stderr, printable, warn};
+use super::common::pause::{PauseEndFlags, caller_name, describe_for_group, warn_of_longer_pause};
 use super::group::warn_if_unknown;
 
 /// The polling interval of `--wait`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The name under which `--all` prints its result.
+const ALL_GROUPS: &str = "*";
 
 /// Stop dispatching a node group's jobs until the group is resumed
 ///
@@ -21,14 +26,23 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// not count as misfires, but --start-deadline still applies. The pause survives failovers and
 /// restarts. Pausing a group that does not exist yet succeeds with a warning.
 ///
-/// Example:
+/// A second pause can only lengthen the first: the later end applies, and a pause without an end
+/// removes it.
+///
+/// Examples:
 ///   raftsman group pause trade --reason 'exchange is down'
+///   raftsman group pause trade --for 2h
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Pause {
     /// Node group to pause
-    #[arg(value_name = "GROUP")]
-    group: String,
+    #[arg(value_name = "GROUP", required_unless_present = "all", conflicts_with = "all")]
+    group: Option<String>,
+    /// Pause every node group, including those that are created later; needs a token without a scope
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    end: PauseEndFlags,
     /// Reason for the pause, shown with every job that is waiting because of it
     #[arg(long, default_value = "")]
     reason: String,
@@ -36,14 +50,20 @@ pub(super) struct Pause {
 
 /// Resume dispatching a paused node group's jobs
 ///
-/// Example:
+/// Naming a group lifts its own pause, and takes it out of a pause of all groups.
+///
+/// Examples:
 ///   raftsman group resume trade
+///   raftsman group resume --all
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Resume {
     /// Node group to resume
-    #[arg(value_name = "GROUP")]
-    group: String,
+    #[arg(value_name = "GROUP", required_unless_present = "all", conflicts_with = "all")]
+    group: Option<String>,
+    /// Lift only the pause of `group pause --all`; the pauses of single groups remain
+    #[arg(long)]
+    all: bool,
 }
 
 /// Stop dispatching new jobs to a TaskTracker until it is undrained
@@ -119,17 +139,6 @@ struct TaskTrackerSelector {
     node_group: String,
 }
 
-/// Returns `user@host` for the caller, leaving out any part that is unknown.
-fn caller_name() -> String {
-    let user = std::env::var("USER").unwrap_or_default();
-    let host = hostname::get().ok().and_then(|name| name.into_string().ok()).unwrap_or_default();
-    let caller_name = match (user.is_empty(), host.is_empty()) {
-        (false, false) => format!("{user}@{host}"),
-        _ => user + &host,
-    };
-    caller_name.chars().filter(|c| !c.is_control()).take(100).collect()
-}
-
 fn print(
     global: &GlobalOptions,
     response: &impl Record,
@@ -142,38 +151,82 @@ fn print(
     let json =
         json::to_json(response).with("name", name).with("outcome", outcome).with("since", since.as_str());
     let json = json.with("by", hold.by.as_str()).with("reason", hold.reason.as_str());
-    let cells = vec![name.into(), outcome.into(), since, hold.by, hold.reason];
-    let columns = [column("NAME"), column("OUTCOME"), column("SINCE"), column("BY"), column("REASON")];
+    let mut cells = vec![name.into(), outcome.into(), since, hold.by, hold.reason];
+    let mut columns =
+        vec![column("NAME"), column("OUTCOME"), column("SINCE"), column("BY"), column("REASON")];
+    if hold.until_time.is_some() {
+        cells.push(json::time(hold.until_time));
+        columns.push(column("UNTIL"));
+    }
     Ok(global.output().print(Shape::One, &columns, &[Row { id: name.into(), cells, json }])?)
 }
 
 impl Pause {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let request = pb::PauseGroupRequest {
-            node_group: self.group.clone(),
-            by: caller_name(),
-            reason: self.reason,
-            idempotency: new_idempotency(),
+        let (by, reason, idempotency) = (caller_name(), self.reason, new_idempotency());
+        let end = self.end.resolve(&client).await?;
+        let outcome = |changed: bool, hold: Option<&pb::Hold>, target: &str| {
+            if !changed && end.is_some() {
+                warn_of_longer_pause(
+                    hold.and_then(|hold| hold.until_time),
+                    &format!("raftsman group resume {target}"),
+                );
+            }
+            if changed { "PAUSED" } else { "ALREADY_PAUSED" }
         };
+        let Some(group) = self.group else {
+            client.require_feature_level(V0_1_3, "pausing all node groups").await?;
+            let request = pb::PauseAllGroupsRequest { by, reason, end, idempotency };
+            let response =
+                client.call(request, async |via, request| nodes(via).pause_all_groups(request).await).await?;
+            let hold = response.hold.as_ref();
+            return print(global, &response, ALL_GROUPS, outcome(response.changed, hold, "--all"), hold);
+        };
+        let request = pb::PauseGroupRequest { node_group: group.clone(), by, reason, idempotency, end };
         let response =
             client.call(request, async |via, request| nodes(via).pause_group(request).await).await?;
-        let outcome = if response.changed { "PAUSED" } else { "ALREADY_PAUSED" };
-        warn_if_unknown(&client, &self.group).await;
-        print(global, &response, &self.group, outcome, response.hold.as_ref())
+        warn_if_unknown(&client, &group).await;
+        let hold = response.hold.as_ref();
+        print(global, &response, &group, outcome(response.changed, hold, &group), hold)
     }
 }
 
 impl Resume {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let request =
-            pb::ResumeGroupRequest { node_group: self.group.clone(), idempotency: new_idempotency() };
+        let outcome = |changed: bool| if changed { "RESUMED" } else { "NOT_PAUSED" };
+        let Some(group) = self.group else {
+            client.require_feature_level(V0_1_3, "the pause of all node groups").await?;
+            let request = pb::ResumeAllGroupsRequest { by: caller_name(), idempotency: new_idempotency() };
+            let response = client
+                .call(request, async |via, request| nodes(via).resume_all_groups(request).await)
+                .await?;
+            warn_of_remaining_pauses(&client, "").await;
+            return print(global, &response, ALL_GROUPS, outcome(response.changed), None);
+        };
+        let request = pb::ResumeGroupRequest { node_group: group.clone(), idempotency: new_idempotency() };
         let response =
             client.call(request, async |via, request| nodes(via).resume_group(request).await).await?;
-        let outcome = if response.changed { "RESUMED" } else { "NOT_PAUSED" };
-        warn_if_unknown(&client, &self.group).await;
-        print(global, &response, &self.group, outcome, None)
+        warn_if_unknown(&client, &group).await;
+        warn_of_remaining_pauses(&client, &group).await;
+        print(global, &response, &group, outcome(response.changed), None)
+    }
+}
+
+/// Names the groups that are still paused: this one or, if the name is empty, any. A failed lookup is ignored, because the
+/// command has succeeded.
+async fn warn_of_remaining_pauses(client: &JobClient, node_group: &str) {
+    let request = pb::ListNodeGroupsRequest { node_group: node_group.to_owned(), ..Default::default() };
+    let listed = client.read(request, async |via, request| nodes(via).list_node_groups(request).await).await;
+    for group in listed.map(|listed| listed.node_groups).unwrap_or_default() {
+        if let Some(hold) = &group.paused {
+            warn(format_args!(
+                "node group {} is still paused {}",
+                group.name,
+                printable(&describe_for_group(hold))
+            ));
+        }
     }
 }
 

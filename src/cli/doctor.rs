@@ -4,6 +4,7 @@ mod alarms;
 mod connections;
 mod headroom;
 mod members;
+mod pauses;
 mod problems;
 mod single_sign_on;
 
@@ -47,8 +48,8 @@ const DAMAGE_FIX: &str = "check the disk, then start the node; it repairs itself
 ///
 /// With an admin token, it also tests the single sign-on settings against the provider. With
 /// --data-dir it instead reads all data of a stopped node, and verifies that the log has no gaps and
-/// that the tables are consistent. Exits 8 if any check fails. Failed runs and pending approvals are
-/// shown as open, which by itself fails no check.
+/// that the tables are consistent. Exits 8 if any check fails. Failed runs, pending approvals,
+/// pauses and suspended jobs are shown as open, which by itself fails no check.
 ///
 /// Examples:
 ///   raftsman doctor
@@ -200,11 +201,14 @@ async fn check_state(client: &JobClient, now: i64) -> Result<(Vec<Finding>, Rais
         client.read(request, async |via, request| AlarmServiceClient::new(via).list_alarms(request).await);
     let call = async |via, request| schedules(via).list_problems(request).await;
     let jobs = client.read(pb::ListProblemsRequest::default(), call);
-    let (groups, gates, tokens, alarms, jobs, lacks_history_limit) =
-        tokio::join!(groups, gates, tokens, alarms, jobs, super::limits::lacks_history_limit(client));
+    let request = pb::ListPausesRequest { consistency, ..Default::default() };
+    let pauses = client.read(request, async |via, request| nodes(via).list_pauses(request).await);
+    let (groups, gates, tokens, alarms, jobs, pauses, lacks_history_limit) =
+        tokio::join!(groups, gates, tokens, alarms, jobs, pauses, super::limits::lacks_history_limit(client));
     let mut alarms = alarms?.alarms;
 
     let listed = jobs.as_ref().map_or(&[][..], |listed| &listed.problems[..]);
+    let pauses = pauses::findings(pauses, groups.as_ref().map_or(&[], |listed| &listed.node_groups[..]));
     let mut findings: Vec<Finding> = match groups {
         // A token with a scope may not list all node groups.
         Err(ClientError::Refused(error)) if error.reason == Reason::PermissionDenied => {
@@ -219,6 +223,7 @@ async fn check_state(client: &JobClient, now: i64) -> Result<(Vec<Finding>, Rais
                 .collect()
         }
     };
+    findings.extend(pauses);
     let jobs = problems::findings(jobs);
     // A problem that has just been resolved keeps its alarm for a minute, and a pending approval is no fault.
     alarms.retain(|alarm| jobs.is_empty() || !problems::covers(alarm));
@@ -389,7 +394,7 @@ fn check_group(group: &pb::NodeGroup, problems: &[pb::Problem]) -> Finding {
     let problem = problems.iter().find(|problem| problem.advice.as_ref().is_some_and(starts_worker));
     let fix =
         problem.map_or("start a TaskTracker: `raftsman tasktracker run --help`", |problem| &problem.remedy);
-    Finding::subject(is_served, "node group", &group.name, found, fix)
+    pauses::with_pause(Finding::subject(is_served, "node group", &group.name, found, fix), group)
 }
 
 /// A finding for a token that has been used and is about to expire. `now` is in seconds since 1970.

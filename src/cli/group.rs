@@ -9,6 +9,7 @@ use super::common::connect::{new_idempotency, nodes};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, JsonObject};
 use super::common::output::{Column, Row, Shape, column, print_stderr, warn, wide};
+use super::common::pause::describe_for_group;
 use super::{GlobalOptions, dispatch_control};
 
 /// List, pause, resume and delete node groups
@@ -20,7 +21,7 @@ pub(super) struct GroupCommand {
 
 #[derive(Debug, Subcommand)]
 enum Subcommands {
-    /// List node groups with their TaskTracker counts and queue sizes
+    /// List node groups with their TaskTracker counts, queue sizes and pauses
     ///
     /// Examples:
     ///   raftsman group list
@@ -45,7 +46,7 @@ enum Subcommands {
     },
 }
 
-const COLUMNS: [Column; 20] = [
+const COLUMNS: [Column; 21] = [
     column("NODE_GROUP"),
     column("ONLINE"),
     column("SLOTS"),
@@ -65,7 +66,8 @@ const COLUMNS: [Column; 20] = [
     wide("SKIPPED"),
     wide("RETRIED"),
     wide("RECLAIMED"),
-    wide("PAUSED"),
+    column("PAUSED"),
+    column("SUSPENDED_SCHEDULES"),
 ];
 
 impl GroupCommand {
@@ -112,7 +114,9 @@ pub(super) async fn warn_if_unknown(client: &JobClient, name: &str) {
     if !used.contains(&name) {
         let hint = nearest_name(name, used)
             .map_or_else(|| "see `raftsman group list`".to_owned(), |near| format!("did you mean {near:?}?"));
-        warn(format_args!("node group {name:?} has no jobs and no TaskTrackers; {hint}"));
+        warn(format_args!(
+            "node group {name:?} has no jobs and no TaskTrackers, so no such group is known; {hint}"
+        ));
     }
 }
 
@@ -140,7 +144,7 @@ fn row(group: &pb::NodeGroup) -> Row<JsonObject> {
     ];
     let mut cells = vec![group.name.clone()];
     cells.extend(numbers.iter().map(ToString::to_string));
-    let paused = |hold: &pb::Hold| format!("by {}: {}", hold.by, hold.reason);
-    cells.push(group.paused.as_ref().map(paused).unwrap_or_default());
+    cells.push(group.paused.as_ref().map(describe_for_group).unwrap_or_default());
+    cells.push(group.suspended_schedules.to_string());
     Row { id: group.name.clone(), cells, json: json::to_json(group) }
 }

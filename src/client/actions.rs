@@ -71,7 +71,8 @@ impl JobClient {
         };
         let call = |via, idempotency| {
             let (target, reason) = (Some(target.clone()), reason.clone());
-            let request = pb::SuspendRequest { target, expected_revision, reason, idempotency };
+            let request =
+                pb::SuspendRequest { target, expected_revision, reason, idempotency, ..Default::default() };
             async move { jobs(via).suspend(request).await }
         };
         self.mutate(call).await.inspect(|response| crate::warnings::log(response.plan.as_ref()))

@@ -4,6 +4,8 @@
 //! Nearly all values come from state that the node already has, so each scrape fills its own recorder and
 //! renders it. Cardinality is bounded: node groups beyond a limit are aggregated as `other`.
 
+mod pauses;
+
 use std::collections::BTreeMap;
 
 use metrics::{counter, describe_counter, describe_gauge, gauge};
@@ -263,6 +265,22 @@ pub const METRICS: &[Metric] = &[
         "node_group",
         "Number of slots that a node group could use now: its executions, and the ready runs that no gate \
          or pause holds back. Reported only by a leader that a majority acknowledges.",
+    ),
+    g(
+        "raftsman_paused_seconds",
+        "scope, node_group, by, reason",
+        "Seconds since a pause began. `scope` is `group`, `all_groups` or `all_alarms`. Absent without a pause. \
+         Reported by the leader only.",
+    ),
+    g(
+        "raftsman_pause_end_timestamp_seconds",
+        "scope, node_group",
+        "Unix time at which the cluster lifts a pause. Absent if the pause has no end. Reported by the leader only.",
+    ),
+    g(
+        "raftsman_suspended_schedules",
+        "node_group",
+        "Number of suspended cron and repeat jobs. Absent if there are none. Reported by the leader only.",
     ),
     g(
         "raftsman_workflows_running",
@@ -549,6 +567,7 @@ struct ClusterMetrics {
     occurrences_waiting: usize,
     workflows_running: usize,
     gates: Vec<GateSample>,
+    pauses: pauses::PauseMetrics,
     groups: BTreeMap<NodeGroup, NodeGroupStatus>,
     /// Without a majority the state may be outdated, and an autoscaler must not act on it.
     has_quorum: bool,
@@ -565,27 +584,30 @@ impl ClusterMetrics {
                 indexes.waiting().saturating_sub(waiting),
                 workflows,
                 sample_gates(machine),
+                indexes.pauses().suspended_schedules().clone(),
             )
         };
         // A disk failure here also fails the next entry, which stops the node. Until then, a scrape just
         // reports less.
-        let has_quorum = tracker.raft().has_quorum();
-        let read = |rows: &Rows<'_>, ((heads, usable), occurrences_waiting, workflows_running, gates)| {
-            let trackers = rows.trackers(&LoadSnapshot::default()).unwrap_or_default();
-            let trackers_online = trackers.iter().filter(|tracker| tracker.row.is_online()).count();
-            ClusterMetrics {
-                now: rows.meta().now,
-                trackers_online,
-                trackers_offline: trackers.len() - trackers_online,
-                occurrences_waiting,
-                workflows_running,
-                gates,
-                groups: group_statuses(rows, heads)
-                    .map(|all| with_usable_slots(all, usable))
-                    .unwrap_or_default(),
-                has_quorum,
-            }
-        };
+        let (has_quorum, now) = (tracker.raft().has_quorum(), tracker.now());
+        let read =
+            |rows: &Rows<'_>, ((heads, usable), occurrences_waiting, workflows_running, gates, suspended)| {
+                let trackers = rows.trackers(&LoadSnapshot::default()).unwrap_or_default();
+                let trackers_online = trackers.iter().filter(|tracker| tracker.row.is_online()).count();
+                ClusterMetrics {
+                    now: rows.meta().now,
+                    trackers_online,
+                    trackers_offline: trackers.len() - trackers_online,
+                    occurrences_waiting,
+                    workflows_running,
+                    gates,
+                    pauses: pauses::PauseMetrics::read(rows, now, suspended).unwrap_or_default(),
+                    groups: group_statuses(rows, heads)
+                        .map(|all| with_usable_slots(all, usable))
+                        .unwrap_or_default(),
+                    has_quorum,
+                }
+            };
         tracker.read_rows(read_indexes, read).await
     }
 
@@ -594,6 +616,7 @@ impl ClusterMetrics {
         gauge!("raftsman_tasktrackers", "state" => "offline").set(self.trackers_offline as f64);
         gauge!("raftsman_periodic_instants_waiting").set(self.occurrences_waiting as f64);
         gauge!("raftsman_workflows_running").set(self.workflows_running as f64);
+        self.pauses.record();
         with_bounded_labels(self.gates, GATES_MAX).into_iter().for_each(gate);
         let groups = self.groups.into_iter().map(|(name, group)| (name.to_string(), group)).collect();
         for (name, now) in reported.assign(groups, GROUPS_MAX) {

@@ -63,6 +63,7 @@ pub use index::gates::top_keys::{TopKeys, TopKeysSearch};
 pub use index::gates::trips::{TripStatus, TrippedKey};
 pub use index::gates::view::{GateCause, GateUsage, GateWait, KeyStatus};
 pub use index::gates::{GateIndex, GateState};
+pub use index::pauses::PauseIndex;
 pub use index::processes::ProcessHold;
 pub use index::ready_classes::{HaltedKey, ReadyClass};
 pub use index::workflows::WorkflowIndex;
@@ -76,6 +77,7 @@ pub use query::listing::{
 };
 pub use query::lookup::{LogEvent, LogView, Page, RunState, RunView};
 pub use query::overdue::{Overdue, SnapshotState};
+pub use query::pauses::GroupPause;
 pub use query::queue_depth::QueueHeads;
 pub use query::resolution::{Purpose, Resolution};
 pub use restore::{IdFloor, MissedPolicy, NoIdsLeft, Restore};

@@ -7,6 +7,7 @@
 
 mod at_most_once;
 mod audit;
+mod ended_suspensions;
 mod hold;
 mod lost_signals;
 mod workflows;
@@ -203,6 +204,11 @@ impl Restore {
     pub fn step(&mut self, machine: &mut StateMachine) -> Result<bool, BaseError> {
         let at = self.at.max(machine.now());
         let snapshot = *self.snapshot.get_or_insert(machine.now());
+        // This precedes every phase, and takes no step if no suspension has ended.
+        if machine.tables.indexes().pauses().suspension_ends().next().is_some_and(|(until, _)| until <= at) {
+            machine.apply_unlogged(at, |change| ended_suspensions::next_batch(change, self.missed))?;
+            return Ok(true);
+        }
         let marks_runs = Rule::RestoredTimeoutsNeedReview.applies_at(machine.feature_level());
         let last_phase = if marks_runs { Phase::LostSignals(RunId::default()) } else { Phase::Done };
         self.next = match std::mem::replace(&mut self.next, Phase::Done) {

@@ -82,7 +82,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
         | (
             "NodeService",
             "DeleteNodeGroup" | "PauseGroup" | "ResumeGroup" | "DrainTaskTracker" | "UndrainTaskTracker"
-            | "SetSlots",
+            | "SetSlots" | "PauseAllGroups" | "ResumeAllGroups",
         )
         | ("JobClientService", "RetryFeedback" | "DropFeedback")
         | ("GateService", "SetGate" | "SetGateKey" | "ReleaseGateKey" | "DeleteGate")
@@ -105,7 +105,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
             | "ReadCheckpoints",
         ) => work,
         ("AlarmService", "ListAlarms")
-        | ("NodeService", "ListNodes" | "ListNodeEvents" | "ListNodeGroups" | "GetUsableSlots")
+        | ("NodeService", "ListNodes" | "ListNodeEvents" | "ListNodeGroups" | "GetUsableSlots" | "ListPauses")
         | (
             "JobService",
             "GetJob" | "ListJobs" | "CountJobs" | "ListRuns" | "GetRun" | "Wait" | "GetLogs" | "SearchLogs"
@@ -159,6 +159,7 @@ pub(crate) fn is_about_all_groups(service: &str, method: &str) -> bool {
     matches!(
         (service, method),
         ("AuditService", "ListAudit")
+            | ("NodeService", "PauseAllGroups" | "ResumeAllGroups")
             | ("AlarmService", "SetTarget" | "DeleteTarget")
             | ("CalendarService", "SetCalendar" | "DeleteCalendar")
     )
@@ -209,6 +210,7 @@ pub(crate) fn checks_group_in_handler(service: &str, method: &str) -> bool {
             | ("ScheduleService", "DeclareSchedules" | "ListJobSet" | "ListSchedules" | "ListProblems")
             | ("ScheduleService", "ListUpcomingRuns" | "GetTimeline")
             | ("GateService", "ListGates")
+            | ("NodeService", "ListPauses")
             | ("AlarmService", "ListAlarms" | "SilenceAlarm" | "UnsilenceAlarm")
             | ("CalendarService", "GetCalendarMonth")
     )

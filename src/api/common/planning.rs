@@ -116,6 +116,7 @@ impl<'a> Planning<'a> {
             Command::Cancel(Cancel { job, .. }) | Command::Suspend(JobOperation { job, .. }) => {
                 is_periodic(job)
             }
+            Command::SuspendWith(it) => is_periodic(&it.operation.job),
             Command::Retry(_) | Command::RetrySteps(_) | Command::RetryFromStart(_) | Command::Update(_) => {
                 true
             }

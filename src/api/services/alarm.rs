@@ -11,10 +11,12 @@ use raftsman_state_machine::schema::command::SilenceAlarm;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::SILENCE_MAX;
+use raftsman_state_machine::schema::pause::{ClusterPause, PauseCluster, ResumeCluster};
 use raftsman_state_machine::schema::target::{SetTarget, TargetRow};
 use raftsman_state_machine::{Command, Reply, Rows};
 use tonic::{Request, Response, Status};
 
+use super::dispatch_controls::check_text_lengths;
 use crate::auth::alarm_scope;
 use crate::auth::author::author;
 use crate::auth::middleware::denied;
@@ -26,6 +28,9 @@ use crate::common::local_operations;
 
 /// How many failures in one list get advice, starting with the newest. Each piece of advice plans a retry.
 const ADVISED_ALARMS_MAX: usize = 100;
+
+/// Stands for every rule in a silence.
+const ALL_RULES: &str = "all";
 
 pub(crate) struct AlarmHandler(pub(crate) JobTracker);
 
@@ -43,7 +48,10 @@ impl AlarmService for AlarmHandler {
             let (mut alarms, silences) = self.0.alarms_of(rows, now)?;
             let mut visible = Vec::new();
             for it in &silences {
-                if alarm_scope::has_silence(&scope, (rows, &alarms), it.rule, it.subject.as_ref())? {
+                // The silence of all alarms also covers those within the scope.
+                let is_within =
+                    |rule| alarm_scope::has_silence(&scope, (rows, &alarms), rule, it.subject.as_ref());
+                if it.rule.map_or(Ok(true), is_within)? {
                     visible.push(silence(it));
                 }
             }
@@ -91,8 +99,20 @@ impl AlarmService for AlarmHandler {
         let mut request = request.into_inner();
         let key = IdempotencyKey::of(request.idempotency.take(), "silence_alarm", &request)?;
         let until = silence_end(request.span, self.0.now());
-        let silence = silence_command(&request.rule, &request.subject, request.by, until.clone().map(Some));
-        let done = expect_done(key.propose(&self.0, self.permitted_command(silence).await?).await?)?;
+        let command = if request.rule == ALL_RULES {
+            let by = self.check_all_rules(&request.subject, request.by)?;
+            let (by, reason) = check_text_lengths(by, request.reason)?;
+            let until = Some(until.clone().map_err(|error| invalid_argument(vec![error]))?);
+            Command::PauseCluster(PauseCluster { scope: ClusterPause::Alarms, by, reason, until })
+        } else if request.reason.is_empty() {
+            let silence =
+                silence_command(&request.rule, &request.subject, request.by, until.clone().map(Some));
+            self.permitted_command(silence).await?
+        } else {
+            let problem = "is stored only for the silence of all alarms; omit it";
+            return Err(invalid_argument(vec![FieldError::new("reason", problem)]));
+        };
+        let done = expect_done(key.propose(&self.0, command).await?)?;
         let until_time = until.ok().map(timestamp);
         Ok(Response::new(pb::SilenceAlarmResponse { committed: commit_info(&done), until_time }))
     }
@@ -103,8 +123,14 @@ impl AlarmService for AlarmHandler {
     ) -> Result<Response<pb::UnsilenceAlarmResponse>, Status> {
         let mut request = request.into_inner();
         let key = IdempotencyKey::of(request.idempotency.take(), "unsilence_alarm", &request)?;
-        let end = silence_command(&request.rule, &request.subject, request.by, Ok(None));
-        let done = expect_done(key.propose(&self.0, self.permitted_command(end).await?).await?)?;
+        let command = if request.rule == ALL_RULES {
+            let by = self.check_all_rules(&request.subject, request.by)?;
+            Command::ResumeCluster(ResumeCluster { scope: ClusterPause::Alarms, by })
+        } else {
+            self.permitted_command(silence_command(&request.rule, &request.subject, request.by, Ok(None)))
+                .await?
+        };
+        let done = expect_done(key.propose(&self.0, command).await?)?;
         Ok(Response::new(pb::UnsilenceAlarmResponse { committed: commit_info(&done) }))
     }
 
@@ -167,7 +193,7 @@ async fn send_test_notification(
 /// Checks the reply of a command that returns no data.
 fn expect_done(done: Committed) -> Result<Committed, Status> {
     match &done.reply {
-        Reply::Done => Ok(done),
+        Reply::Done | Reply::Changed(_) => Ok(done),
         Reply::Rejected(rejection) => Err(rejection_status(&done, rejection)),
         _ => Err(mismatch_status(&done)),
     }
@@ -253,6 +279,23 @@ impl AlarmHandler {
         Ok(command)
     }
 
+    /// Checks a request about the silence of all alarms, and returns its author.
+    fn check_all_rules(&self, subject: &str, by: String) -> Result<String, Status> {
+        if !CallerContext::scope().is_all() {
+            let text = "the token is not authorized for all alarms; use a token without a scope, or name a rule and a subject";
+            return Err(denied(&self.0, text.to_owned()));
+        }
+        super::pauses::require_support(&self.0, "the silence of all alarms")?;
+        let invalid = |field, problem: String| invalid_argument(vec![FieldError::new(field, problem)]);
+        if !subject.is_empty() {
+            return Err(invalid(
+                "subject",
+                "cannot be combined with all rules; omit it, or name a rule".into(),
+            ));
+        }
+        Identity::new(author(by)).map(|by| by.to_string()).map_err(|error| invalid("by", error.problem))
+    }
+
     async fn check_scope(&self, rule: AlarmRule, subject: Option<&AlarmSubject>) -> Result<(), Status> {
         let (now, scope) = (self.0.now(), CallerContext::scope());
         if scope.is_all() {
@@ -318,11 +361,12 @@ fn notification_to_wire(notification: &LastNotification) -> pb::AlarmTold {
 
 fn silence(view: &SilenceView) -> pb::Silence {
     pb::Silence {
-        rule: view.rule.to_string(),
+        rule: view.rule.map_or_else(|| ALL_RULES.to_owned(), |rule| rule.to_string()),
         subject: view.subject.as_ref().map(ToString::to_string).unwrap_or_default(),
-        since_time: Some(timestamp(view.row.since)),
-        until_time: Some(timestamp(view.row.until)),
-        by: view.row.by.to_string(),
+        since_time: Some(timestamp(view.since)),
+        until_time: Some(timestamp(view.until)),
+        by: view.by.clone(),
+        reason: view.reason.clone(),
     }
 }
 

@@ -13,6 +13,7 @@ use raftsman_state_machine::schema::audit::{
 use raftsman_state_machine::schema::gate::GateChange;
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::{FIELDS, LimitUnit};
+use raftsman_state_machine::schema::pause::ClusterPause;
 use raftsman_state_machine::schema::schedule_set::MembershipChange;
 use raftsman_state_machine::schema::workflow::StepChoices;
 use raftsman_state_machine::{AuditFilter, AuditView, Rows};
@@ -105,6 +106,7 @@ fn outcome(event: &AuditEvent) -> String {
             | JobAuditEvent::Resumed
             | JobAuditEvent::Deleted
             | JobAuditEvent::Dismissed(_) => String::new(),
+            JobAuditEvent::SuspendedUntil(until) => format!("until {until}"),
             JobAuditEvent::Stopped(_) => {
                 "running executions were asked to stop; cleanup steps still run".into()
             }
@@ -117,6 +119,7 @@ fn outcome(event: &AuditEvent) -> String {
         },
         AuditEvent::Group(_, event) => match event {
             GroupAuditEvent::Paused | GroupAuditEvent::Resumed | GroupAuditEvent::Deleted => String::new(),
+            GroupAuditEvent::PausedUntil(until) => format!("until {until}"),
             GroupAuditEvent::FeedbackRetried(count) => format!("{count} were queued for redelivery"),
             GroupAuditEvent::FeedbackDropped(count) => format!("{count} were dropped"),
             GroupAuditEvent::WaitingCancelled(1) => "1 waiting job was cancelled".into(),
@@ -139,6 +142,10 @@ fn outcome(event: &AuditEvent) -> String {
         AuditEvent::Token(_, TokenAuditEvent::Revoked { name }) => format!("was {name}"),
         AuditEvent::Alarm(_, _, Some(until)) => format!("until {until}"),
         AuditEvent::Alarm(_, _, None) => String::new(),
+        AuditEvent::ClusterPaused(scope, Some(until)) => format!("{} until {until}", describe_scope(*scope)),
+        AuditEvent::ClusterPaused(scope, None) | AuditEvent::ClusterResumed(scope) => {
+            describe_scope(*scope).into()
+        }
         AuditEvent::Limits(set) => set.iter().map(describe_limit_change).collect::<Vec<_>>().join(", "),
         AuditEvent::Note(note) => note.detail.clone(),
         AuditEvent::JobsApplied { created, updated, .. } => format!("{created} created, {updated} updated"),
@@ -227,6 +234,13 @@ fn describe_membership_change(change: &MembershipChange, tasks: &str) -> String 
         MembershipChange::Prune { undeclared_for } => {
             format!("removed {tasks}, undeclared for {undeclared_for}")
         }
+    }
+}
+
+fn describe_scope(scope: ClusterPause) -> &'static str {
+    match scope {
+        ClusterPause::Groups => "all node groups",
+        ClusterPause::Alarms => "all alarms",
     }
 }
 

@@ -6,6 +6,7 @@ use raftsman_jobtracker::{Committed, JobTracker};
 use raftsman_protocol::{Reason, RpcError, pb, timestamp};
 use raftsman_state_machine::schema::command::{Drain, PauseQueue, ResumeQueue, SetSlots, Undrain};
 use raftsman_state_machine::schema::limits::CAPACITY_MAX;
+use raftsman_state_machine::schema::pause::PauseQueueUntil;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::schema::row::Hold;
 use raftsman_state_machine::{Command, LoadSnapshot, Reply};
@@ -23,7 +24,13 @@ const BY_CHARS_MAX: usize = 128;
 const REASON_CHARS_MAX: usize = 512;
 
 pub(crate) fn hold(hold: &Hold) -> pb::Hold {
-    pb::Hold { since_time: Some(timestamp(hold.since)), by: hold.by.clone(), reason: hold.reason.clone() }
+    pb::Hold {
+        since_time: Some(timestamp(hold.since)),
+        by: hold.by.clone(),
+        reason: hold.reason.clone(),
+        until_time: hold.until().map(timestamp),
+        all_groups: false,
+    }
 }
 
 pub(crate) async fn pause(
@@ -33,9 +40,14 @@ pub(crate) async fn pause(
     let key = IdempotencyKey::of(request.idempotency.take(), "pause_group", &request)?;
     let node_group = group(&request.node_group)?;
     let (by, reason) = check_text_lengths(author(request.by), request.reason)?;
-    let pause = Command::PauseQueue(PauseQueue { node_group: node_group.clone(), by, reason });
+    let pause = PauseQueue { node_group: node_group.clone(), by, reason };
+    let pause = match super::pauses::parse_end(tracker, request.end)? {
+        Some(until) => Command::PauseQueueUntil(PauseQueueUntil { pause, until }),
+        None => Command::PauseQueue(pause),
+    };
     let (done, changed) = propose_switch(tracker, &key, pause).await?;
-    let holds = read_after_entry(tracker, done.index, |machine| machine.tables().paused(&node_group)).await?;
+    let holds =
+        read_after_entry(tracker, done.index, |machine| machine.tables().own_pause(&node_group)).await?;
     let hold = holds.as_ref().map(hold);
     Ok(pb::PauseGroupResponse { changed, hold, committed: commit_info(&done) })
 }
@@ -108,11 +120,11 @@ pub(crate) async fn set_slots(
     Ok(pb::SetSlotsResponse { changed, node_group, slots, committed })
 }
 
-fn group(name: &str) -> Result<NodeGroup, Status> {
+pub(crate) fn group(name: &str) -> Result<NodeGroup, Status> {
     NodeGroup::new(name).map_err(|e| invalid_argument(vec![e]))
 }
 
-fn check_text_lengths(by: String, reason: String) -> Result<(String, String), Status> {
+pub(crate) fn check_text_lengths(by: String, reason: String) -> Result<(String, String), Status> {
     let too_long = |field, text: &str, max| {
         let chars = text.chars().count();
         (chars > max)

@@ -20,6 +20,7 @@ pub(crate) mod log_level;
 pub(crate) mod login_sessions;
 pub(crate) mod monitor;
 pub(crate) mod node;
+pub(crate) mod pauses;
 pub(crate) mod schedule;
 pub(crate) mod task_tracker;
 pub(crate) mod workflow;

@@ -171,6 +171,27 @@ impl NodeService for NodeHandler {
         dispatch_controls::resume(&self.0, request.into_inner()).await.map(Response::new)
     }
 
+    async fn pause_all_groups(
+        &self,
+        request: Request<pb::PauseAllGroupsRequest>,
+    ) -> Result<Response<pb::PauseAllGroupsResponse>, Status> {
+        super::pauses::pause_all(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn resume_all_groups(
+        &self,
+        request: Request<pb::ResumeAllGroupsRequest>,
+    ) -> Result<Response<pb::ResumeAllGroupsResponse>, Status> {
+        super::pauses::resume_all(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn list_pauses(
+        &self,
+        request: Request<pb::ListPausesRequest>,
+    ) -> Result<Response<pb::ListPausesResponse>, Status> {
+        super::pauses::list(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
     async fn cancel_waiting(
         &self,
         request: Request<pb::CancelWaitingRequest>,
@@ -307,7 +328,11 @@ fn node_group(view: &GroupView) -> pb::NodeGroup {
         tasktrackers_offline: view.trackers_offline,
         slots: view.slots,
         counts: Some(listing::counts(view)),
-        paused: view.paused.as_ref().map(dispatch_controls::hold),
+        paused: view.paused.as_ref().map(|pause| pb::Hold {
+            all_groups: pause.is_of_all_groups,
+            ..dispatch_controls::hold(&pause.hold)
+        }),
+        suspended_schedules: view.suspended_schedules,
     }
 }
 

@@ -16,6 +16,7 @@ pub(crate) mod logging;
 mod node_choice;
 pub(crate) mod output;
 pub(crate) mod pagination;
+pub(crate) mod pause;
 pub(crate) mod shutdown;
 pub(crate) mod time_args;
 pub(crate) mod unused_flags;

@@ -92,6 +92,40 @@ fn to_timestamp(civil: DateTime, zone: &TimeZone) -> Result<(Timestamp, String),
     Ok((Timestamp::from_millis(ms), name))
 }
 
+/// A time that may be given relative to now: `+2h`, `now`, or a [`TypedTime`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FutureTime {
+    At(TypedTime),
+    In(Millis),
+}
+
+impl FromStr for FutureTime {
+    type Err = String;
+    fn from_str(text: &str) -> Result<FutureTime, String> {
+        let parsed = match text.strip_prefix('+') {
+            Some(duration) => duration.parse().ok().map(FutureTime::In),
+            None if text == "now" => Some(FutureTime::In(Millis::ZERO)),
+            None => text.parse().ok().map(FutureTime::At),
+        };
+        parsed.ok_or_else(|| {
+            format!("{text:?} is not a time; give one such as +2h, 2031-04-05T06:07:08Z, or 2031-04-05T06:07 in the local time zone")
+        })
+    }
+}
+
+impl FutureTime {
+    /// Resolves the value of `flag` like [`TypedTime::resolve`], with this host's clock.
+    ///
+    /// # Errors
+    /// Fails if the zone is needed and unknown, or if the time is before 1970.
+    pub(crate) fn resolve(self, flag: &'static str, tz: Option<&str>) -> Result<Timestamp, Failure> {
+        match self {
+            FutureTime::At(time) => time.resolve(flag, tz),
+            FutureTime::In(duration) => Ok(SystemClock.wall() + duration),
+        }
+    }
+}
+
 /// An absolute time such as `2031-04-05T06:07:08Z`, or a duration before now such as `15m`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TimeBound {

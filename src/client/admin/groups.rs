@@ -93,7 +93,7 @@ impl Group {
     pub async fn pause(&self, reason: &str) -> Result<bool, ClientError> {
         let call = |via, idempotency| {
             let (node_group, reason) = (self.name.clone(), reason.to_owned());
-            let request = pb::PauseGroupRequest { node_group, reason, idempotency, by: String::new() };
+            let request = pb::PauseGroupRequest { node_group, reason, idempotency, ..Default::default() };
             async move { nodes(via).pause_group(request).await }
         };
         Ok(self.client.mutate(call).await?.changed)

@@ -130,15 +130,20 @@ fn offline_group<'a>(subject: &'a str, text: &str) -> Option<&'a str> {
 /// A silence, which suppresses notifications for a rule until a given time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SilenceView {
-    pub rule: AlarmRule,
+    /// `None` covers all rules.
+    pub rule: Option<AlarmRule>,
     /// `None` covers all subjects of the rule.
     pub subject: Option<AlarmSubject>,
-    pub row: SilenceRow,
+    pub since: Timestamp,
+    pub until: Timestamp,
+    pub by: String,
+    /// Only the silence of all alarms has a reason.
+    pub reason: String,
 }
 
 impl SilenceView {
     pub(super) fn covers(&self, rule: AlarmRule, subject: &AlarmSubject) -> bool {
-        self.rule == rule && self.subject.as_ref().is_none_or(|of| of == subject)
+        self.rule.is_none_or(|of| of == rule) && self.subject.as_ref().is_none_or(|of| of == subject)
     }
 }
 
@@ -208,12 +213,21 @@ pub(super) fn silences(
     now: Timestamp,
 ) -> Result<Vec<SilenceView>, BaseError> {
     let (from, to) = Key::silences();
-    let mut silences = Vec::new();
+    let mut silences = Vec::from_iter(tables.all_alarms_silence(now)?.map(|all| SilenceView {
+        rule: None,
+        subject: None,
+        since: all.since,
+        until: all.until().unwrap_or(Timestamp::MAX),
+        by: all.by,
+        reason: all.reason,
+    }));
     for row in tables.scan(Bound::Included(&from), &to) {
         if let (Key::Silence(rule, subject), Row::Silence(row)) = row?
             && row.until > now
         {
-            silences.push(SilenceView { rule, subject, row: *row });
+            let SilenceRow { since, until, by } = *row;
+            let (by, reason) = (by.to_string(), String::new());
+            silences.push(SilenceView { rule: Some(rule), subject, since, until, by, reason });
         }
     }
     Ok(silences)
@@ -221,7 +235,7 @@ pub(super) fn silences(
 
 /// Returns the latest end time of the silences that cover the alarm.
 fn silenced_until(silences: &[SilenceView], rule: AlarmRule, subject: &AlarmSubject) -> Option<Timestamp> {
-    silences.iter().filter(|silence| silence.covers(rule, subject)).map(|silence| silence.row.until).max()
+    silences.iter().filter(|silence| silence.covers(rule, subject)).map(|silence| silence.until).max()
 }
 
 pub(super) fn views(

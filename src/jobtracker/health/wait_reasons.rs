@@ -17,7 +17,8 @@ use raftsman_state_machine::schema::job_alarm::LAST_ERROR;
 use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, Hold};
 use raftsman_state_machine::{
-    BaseError, GateCause, GateWait, JobView, LoadSnapshot, ProcessHold, Rows, RunState, RunView, TrackerView,
+    BaseError, GateCause, GateWait, GroupPause, JobView, LoadSnapshot, ProcessHold, Rows, RunState, RunView,
+    TrackerView,
 };
 
 use super::{IndexReader, read_indexes};
@@ -121,7 +122,7 @@ impl<'a> WaitExplainer<'a> {
             (Some(RunView { id, state: RunState::Active(active) }), None) => {
                 self.explain_run(view, *id, active)
             }
-            (_, Some(since)) => Ok(Some(suspended(view, None, since))),
+            (_, Some(since)) => suspended(self.rows, view, None, since).map(Some),
             (_, None) => Ok(between_runs(view)),
         }
     }
@@ -185,6 +186,11 @@ impl<'a> WaitExplainer<'a> {
                 )
             })),
         })
+    }
+
+    /// The rows that it reads.
+    pub fn rows(&self) -> &Rows<'_> {
+        self.rows
     }
 
     /// Whether a run waits because an operator has paused its node group, or drained every TaskTracker that could take it.
@@ -285,7 +291,7 @@ impl<'a> WaitExplainer<'a> {
             waiting.details.until_time = active.approval_deadline().map(timestamp);
             return Ok(waiting.since(since).because(WaitDetail::Approval));
         }
-        Ok(suspended(view, Some(&active.state), since))
+        suspended(self.rows, view, Some(&active.state), since)
     }
 
     /// Returns the reason for a child that has a suspended ancestor.
@@ -389,15 +395,27 @@ pub(super) fn last_error(error: &str) -> String {
     if line.is_empty() { line } else { format!("{LAST_ERROR}: {line}") }
 }
 
-fn suspended(view: &JobView, active: Option<&ActiveState>, since: Timestamp) -> WaitExplanation {
+fn suspended(
+    rows: &Rows<'_>,
+    view: &JobView,
+    active: Option<&ActiveState>,
+    since: Timestamp,
+) -> Result<WaitExplanation, BaseError> {
     let effect = match active {
         Some(ActiveState::Executing { .. }) => "running executions continue, but no scheduled run starts",
         Some(ActiveState::Parent(_)) => "running executions continue, but no further child starts",
         Some(ActiveState::Ready { .. } | ActiveState::Waiting { .. }) => "only manually started runs execute",
         Some(ActiveState::Suspended { .. }) | None => "nothing of it runs",
     };
-    let sentence = format!("it is suspended since {since}: {effect} until `raftsman job resume {}`", view.id);
-    WaitExplanation::new(pb::WaitReason::Suspended, sentence).since(since)
+    let details = rows.suspension(view.id)?.unwrap_or_else(|| Hold::new(since, "", "", None));
+    let end = details.until().map(|until| format!("{until} or ")).unwrap_or_default();
+    let by = if details.by.is_empty() { String::new() } else { format!(" by {}", details.by) };
+    let why = if details.reason.is_empty() { String::new() } else { format!(" ({})", details.reason) };
+    let sentence = format!(
+        "it is suspended since {since}{by}{why}: {effect} until {end}`raftsman job resume {}`",
+        view.id
+    );
+    Ok(of_pause(pb::WaitReason::Suspended, sentence, details))
 }
 
 /// Returns the reason for a recurring job that has no active run.
@@ -424,13 +442,20 @@ fn between_runs(view: &JobView) -> Option<WaitExplanation> {
 }
 
 fn paused(rows: &Rows<'_>, group: &NodeGroup) -> Result<Option<WaitExplanation>, BaseError> {
-    let Some(Hold { since, by, reason }) = rows.paused(group)? else { return Ok(None) };
-    let paused_by = if by.is_empty() { String::new() } else { format!(" by {by}") };
-    let why = if reason.is_empty() { String::new() } else { format!(": {reason}") };
-    let sentence = format!("node group {group} is paused since {since}{paused_by}{why}");
-    let mut paused = WaitExplanation::new(pb::WaitReason::GroupPaused, sentence).since(since);
-    (paused.details.by, paused.details.comment) = (by, reason);
-    Ok(Some(paused))
+    let Some(GroupPause { hold, is_of_all_groups }) = rows.group_pause(group)? else { return Ok(None) };
+    let with = if is_of_all_groups { " with all node groups" } else { "" };
+    let by = if hold.by.is_empty() { String::new() } else { format!(" by {}", hold.by) };
+    let until = hold.until().map(|until| format!(" until {until}")).unwrap_or_default();
+    let why = if hold.reason.is_empty() { String::new() } else { format!(": {}", hold.reason) };
+    let sentence = format!("node group {group} is paused{with} since {}{by}{until}{why}", hold.since);
+    Ok(Some(of_pause(pb::WaitReason::GroupPaused, sentence, hold)))
+}
+
+fn of_pause(reason: pb::WaitReason, sentence: String, pause: Hold) -> WaitExplanation {
+    let mut waiting = WaitExplanation::new(reason, sentence).since(pause.since);
+    waiting.details.until_time = pause.until().map(timestamp);
+    (waiting.details.by, waiting.details.comment) = (pause.by, pause.reason);
+    waiting
 }
 
 /// Formats labels as `name=value`.

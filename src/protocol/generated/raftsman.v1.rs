@@ -1870,6 +1870,13 @@ pub struct SuspendRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "5")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// When the suspension ends by itself. If unset, it lasts until the job is resumed. Send it only at feature level 19 or
+    /// later, because an older JobTracker ignores the field.
+    #[prost(message, optional, tag = "6")]
+    pub end: ::core::option::Option<PauseEnd>,
+    /// The name of the person who makes the request, as free text. At most 128 characters. Defaults to the token's name.
+    #[prost(string, tag = "7")]
+    pub by: ::prost::alloc::string::String,
     /// The job, identified by its id or its task key.
     #[prost(oneof = "suspend_request::Target", tags = "1, 2")]
     pub target: ::core::option::Option<suspend_request::Target>,
@@ -1886,6 +1893,44 @@ pub mod suspend_request {
         #[prost(message, tag = "2")]
         Task(super::TaskKey),
     }
+}
+/// The time at which the cluster lifts a pause or a suspension. A second request can only lengthen a pause: the later end
+/// applies, and a request without an end removes it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseEnd {
+    /// The end, which must be in the future.
+    #[prost(oneof = "pause_end::End", tags = "1, 2")]
+    pub end: ::core::option::Option<pause_end::End>,
+}
+/// Nested message and enum types in `PauseEnd`.
+pub mod pause_end {
+    /// The end, which must be in the future.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum End {
+        /// The end as a time.
+        #[prost(message, tag = "1")]
+        Time(::prost_types::Timestamp),
+        /// The end as a duration from now.
+        #[prost(message, tag = "2")]
+        After(::prost_types::Duration),
+    }
+}
+/// The details of a job's suspension. An approval, the hold of a restore and a suspension from before feature level 19 have
+/// only `since_time`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Suspension {
+    /// The cluster time at which the suspension began.
+    #[prost(message, optional, tag = "1")]
+    pub since_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The name of the person or token that requested it, as free text.
+    #[prost(string, tag = "2")]
+    pub by: ::prost::alloc::string::String,
+    /// The reason that was given in the request.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+    /// The time at which the cluster resumes the job. Unset if it does not.
+    #[prost(message, optional, tag = "4")]
+    pub until_time: ::core::option::Option<::prost_types::Timestamp>,
 }
 /// Response message for JobService.Suspend.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2253,6 +2298,9 @@ pub struct StoredJob {
     /// that is text. In a queue of runs, the overrides of `run` replace the job's own input.
     #[prost(string, tag = "24")]
     pub input_preview: ::prost::alloc::string::String,
+    /// Who suspended the job, why and until when. Unset if it is not suspended.
+    #[prost(message, optional, tag = "25")]
+    pub suspension: ::core::option::Option<Suspension>,
 }
 /// A condition that needs a person: work that has failed, is late, or cannot continue by itself. Deliberate pauses and
 /// ordinary queueing are not problems. `raftsman help alarms` lists the codes.
@@ -2386,10 +2434,10 @@ pub struct Waiting {
     /// The time at which the wait ends without intervention. Unset if unknown.
     #[prost(message, optional, tag = "3")]
     pub until_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// The name that was given when the node group was paused, as free text.
+    /// The name that was given when the job was suspended or its node group was paused, as free text.
     #[prost(string, tag = "4")]
     pub by: ::prost::alloc::string::String,
-    /// The reason that was given when the node group was paused.
+    /// The reason that was given when the job was suspended or its node group was paused.
     #[prost(string, tag = "5")]
     pub comment: ::prost::alloc::string::String,
     /// The total number of slots on the TaskTrackers that accept the job.
@@ -3457,7 +3505,7 @@ pub enum SuspendOutcome {
     Unspecified = 0,
     /// The job is suspended. Running executions finish, but nothing else is dispatched until the job is resumed.
     Suspended = 1,
-    /// The job was already suspended. Nothing changed.
+    /// The job was already suspended for at least as long. Nothing changed.
     AlreadySuspended = 2,
     /// The suspension skipped the job's only remaining runs, so the job has finished.
     Ended = 3,
@@ -6892,7 +6940,7 @@ pub struct AlarmTold {
 /// A period during which an alarm's notifications are suppressed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Silence {
-    /// The name of the alarm rule, such as `dead_run`.
+    /// The name of the alarm rule, such as `dead_run`, or `all` for every alarm.
     #[prost(string, tag = "1")]
     pub rule: ::prost::alloc::string::String,
     /// The subject that is silenced. Empty means all subjects of the rule.
@@ -6907,6 +6955,9 @@ pub struct Silence {
     /// The name of the person who requested the silence.
     #[prost(string, tag = "5")]
     pub by: ::prost::alloc::string::String,
+    /// The reason that was given for the silence of all alarms.
+    #[prost(string, tag = "6")]
+    pub reason: ::prost::alloc::string::String,
 }
 /// A destination for alarm notifications.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6962,7 +7013,7 @@ pub struct AlarmTarget {
 /// Request message for AlarmService.SilenceAlarm.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SilenceAlarmRequest {
-    /// The name of the alarm rule, such as `dead_run`.
+    /// The name of the alarm rule, such as `dead_run`, or `all` for every alarm.
     #[prost(string, tag = "1")]
     pub rule: ::prost::alloc::string::String,
     /// The subject that is silenced. Empty means all subjects of the rule.
@@ -6977,6 +7028,9 @@ pub struct SilenceAlarmRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "5")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// A human-readable reason of at most 512 characters. Only the rule `all` accepts one.
+    #[prost(string, tag = "6")]
+    pub reason: ::prost::alloc::string::String,
 }
 /// Response message for AlarmService.SilenceAlarm.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6991,7 +7045,7 @@ pub struct SilenceAlarmResponse {
 /// Request message for AlarmService.UnsilenceAlarm.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnsilenceAlarmRequest {
-    /// The name of the alarm rule, such as `dead_run`.
+    /// The name of the alarm rule, such as `dead_run`, or `all` for every alarm.
     #[prost(string, tag = "1")]
     pub rule: ::prost::alloc::string::String,
     /// The subject whose silence ends. Empty ends the silence that covers the whole rule.
@@ -7335,7 +7389,7 @@ pub mod alarm_service_client {
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Suppresses an alarm's notifications for a period. A later call replaces the end time of an existing silence.
-        /// A scoped token must name a subject within its scope.
+        /// A scoped token must name a subject within its scope. The rule `all` requires feature level 19.
         pub async fn silence_alarm(
             &mut self,
             request: impl tonic::IntoRequest<super::SilenceAlarmRequest>,
@@ -7483,7 +7537,7 @@ pub mod alarm_service_server {
             tonic::Status,
         >> + std::marker::Send;
         /// Suppresses an alarm's notifications for a period. A later call replaces the end time of an existing silence.
-        /// A scoped token must name a subject within its scope.
+        /// A scoped token must name a subject within its scope. The rule `all` requires feature level 19.
         fn silence_alarm(
             &self,
             request: tonic::Request<super::SilenceAlarmRequest>,
@@ -14632,6 +14686,12 @@ pub struct Hold {
     /// The reason that was given in the request.
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
+    /// The time at which the cluster lifts the pause. Unset if it does not, and for a drain.
+    #[prost(message, optional, tag = "4")]
+    pub until_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// True for the pause of all node groups.
+    #[prost(bool, tag = "5")]
+    pub all_groups: bool,
 }
 /// Request message for NodeService.PauseGroup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14648,14 +14708,18 @@ pub struct PauseGroupRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "4")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// When the pause ends by itself. If unset, it lasts until the group is resumed. Send it only at feature level 19 or
+    /// later, because an older JobTracker ignores the field.
+    #[prost(message, optional, tag = "5")]
+    pub end: ::core::option::Option<PauseEnd>,
 }
 /// Response message for NodeService.PauseGroup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PauseGroupResponse {
-    /// False if the group was already paused. The existing pause is then unchanged.
+    /// False if the group already had a pause that lasts at least as long. That pause is then unchanged.
     #[prost(bool, tag = "1")]
     pub changed: bool,
-    /// The pause that is in effect.
+    /// The group's own pause.
     #[prost(message, optional, tag = "2")]
     pub hold: ::core::option::Option<Hold>,
     /// The log position at which the command was committed.
@@ -14681,6 +14745,128 @@ pub struct ResumeGroupResponse {
     /// The log position at which the command was committed.
     #[prost(message, optional, tag = "2")]
     pub committed: ::core::option::Option<Committed>,
+}
+/// Request message for NodeService.PauseAllGroups.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseAllGroupsRequest {
+    /// The name of the person who makes the request, as free text. At most 128 characters.
+    #[prost(string, tag = "1")]
+    pub by: ::prost::alloc::string::String,
+    /// A human-readable reason. At most 512 characters.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    /// When the pause ends by itself. If unset, it lasts until ResumeAllGroups.
+    #[prost(message, optional, tag = "3")]
+    pub end: ::core::option::Option<PauseEnd>,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "4")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// Response message for NodeService.PauseAllGroups.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseAllGroupsResponse {
+    /// False if all groups were already paused for at least as long, and none had been resumed.
+    #[prost(bool, tag = "1")]
+    pub changed: bool,
+    /// The pause that is in effect.
+    #[prost(message, optional, tag = "2")]
+    pub hold: ::core::option::Option<Hold>,
+    /// The log position at which the command was committed.
+    #[prost(message, optional, tag = "3")]
+    pub committed: ::core::option::Option<Committed>,
+}
+/// Request message for NodeService.ResumeAllGroups.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeAllGroupsRequest {
+    /// The name of the person who makes the request, as free text. At most 128 characters.
+    #[prost(string, tag = "1")]
+    pub by: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "2")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// Response message for NodeService.ResumeAllGroups.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeAllGroupsResponse {
+    /// False if there was no pause of all groups.
+    #[prost(bool, tag = "1")]
+    pub changed: bool,
+    /// The log position at which the command was committed.
+    #[prost(message, optional, tag = "2")]
+    pub committed: ::core::option::Option<Committed>,
+}
+/// Request message for NodeService.ListPauses.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListPausesRequest {
+    /// Restricts the groups and jobs to this node group. Empty matches all node groups.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The maximum number of suspended jobs, at most 1,000. Defaults to 20.
+    #[prost(uint32, tag = "2")]
+    pub jobs_max: u32,
+    /// The consistency level of the read. Defaults to LINEARIZABLE.
+    #[prost(enumeration = "Consistency", tag = "3")]
+    pub consistency: i32,
+}
+/// Response message for NodeService.ListPauses.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListPausesResponse {
+    /// The pause of all node groups. Unset if there is none.
+    #[prost(message, optional, tag = "1")]
+    pub all_groups: ::core::option::Option<Hold>,
+    /// The node groups that ResumeGroup has taken out of `all_groups`, ordered by name.
+    #[prost(string, repeated, tag = "2")]
+    pub resumed_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The node groups that have their own pause, ordered by name.
+    #[prost(message, repeated, tag = "3")]
+    pub groups: ::prost::alloc::vec::Vec<PausedGroup>,
+    /// The suspended jobs, ordered by id. Approvals and the holds of a restore are problems, and are not listed here.
+    #[prost(message, repeated, tag = "4")]
+    pub jobs: ::prost::alloc::vec::Vec<SuspendedJob>,
+    /// True if there may be further suspended jobs. ListJobs returns all of them.
+    #[prost(bool, tag = "5")]
+    pub more_jobs: bool,
+    /// The number of suspended cron and repeat jobs of all kinds, including those that are not listed.
+    #[prost(uint64, tag = "6")]
+    pub suspended_schedules: u64,
+    /// The silence of all alarms. Unset if there is none.
+    #[prost(message, optional, tag = "7")]
+    pub all_alarms: ::core::option::Option<Hold>,
+    /// The cluster's feature level. A pause can have an end from level 19 on.
+    #[prost(uint32, tag = "8")]
+    pub feature_level: u32,
+    /// The log position and cluster time at which the data was read.
+    #[prost(message, optional, tag = "9")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// A node group that has its own pause.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PausedGroup {
+    /// The name of the node group.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The details of the pause.
+    #[prost(message, optional, tag = "2")]
+    pub hold: ::core::option::Option<Hold>,
+}
+/// A job that an operator or a job file has suspended.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SuspendedJob {
+    /// The job id, such as `42.0`.
+    #[prost(string, tag = "1")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The job's node group.
+    #[prost(string, tag = "2")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The name to display: the task id or, if that was generated, the kind.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    /// The type of the job's schedule.
+    #[prost(enumeration = "JobType", tag = "4")]
+    pub job_type: i32,
+    /// The details of the suspension.
+    #[prost(message, optional, tag = "5")]
+    pub suspension: ::core::option::Option<Suspension>,
 }
 /// Request message for NodeService.CancelWaiting.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14917,9 +15103,12 @@ pub struct NodeGroup {
     /// The node group's queue sizes and counters.
     #[prost(message, optional, tag = "5")]
     pub counts: ::core::option::Option<JobCounts>,
-    /// The details of the pause. Unset if the node group is not paused.
+    /// The group's own pause or that of all groups, whichever ends later. Unset if the node group is not paused.
     #[prost(message, optional, tag = "34")]
     pub paused: ::core::option::Option<Hold>,
+    /// The number of suspended cron and repeat jobs.
+    #[prost(uint64, tag = "35")]
+    pub suspended_schedules: u64,
 }
 /// Request message for NodeService.GetUsableSlots.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15278,7 +15467,7 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "PauseGroup"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
-        /// Resumes dispatch for a paused node group.
+        /// Resumes dispatch for a paused node group. It also takes the group out of a pause of all groups.
         pub async fn resume_group(
             &mut self,
             request: impl tonic::IntoRequest<super::ResumeGroupRequest>,
@@ -15300,6 +15489,81 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "ResumeGroup"));
+            crate::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Pauses dispatch for every node group, including those that are created later. Requires feature
+        /// level 19 and a token without a scope.
+        pub async fn pause_all_groups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PauseAllGroupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PauseAllGroupsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/PauseAllGroups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "PauseAllGroups"));
+            crate::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Lifts the pause of all node groups. The pauses of single groups and suspensions remain. Requires feature level 19 and
+        /// a token without a scope.
+        pub async fn resume_all_groups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResumeAllGroupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResumeAllGroupsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/ResumeAllGroups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "ResumeAllGroups"));
+            crate::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Lists what operators have paused, suspended or silenced as a whole. A scoped token gets the node groups and jobs
+        /// within its scope, and the pauses of the whole cluster.
+        pub async fn list_pauses(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListPausesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListPausesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/ListPauses",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "ListPauses"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Cancels one batch of the node group's one-shot jobs that have never started. Repeat the call with `next_page_token`
@@ -15471,12 +15735,39 @@ pub mod node_service_server {
             tonic::Response<super::PauseGroupResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Resumes dispatch for a paused node group.
+        /// Resumes dispatch for a paused node group. It also takes the group out of a pause of all groups.
         fn resume_group(
             &self,
             request: tonic::Request<super::ResumeGroupRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ResumeGroupResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Pauses dispatch for every node group, including those that are created later. Requires feature
+        /// level 19 and a token without a scope.
+        fn pause_all_groups(
+            &self,
+            request: tonic::Request<super::PauseAllGroupsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::PauseAllGroupsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Lifts the pause of all node groups. The pauses of single groups and suspensions remain. Requires feature level 19 and
+        /// a token without a scope.
+        fn resume_all_groups(
+            &self,
+            request: tonic::Request<super::ResumeAllGroupsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ResumeAllGroupsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Lists what operators have paused, suspended or silenced as a whole. A scoped token gets the node groups and jobs
+        /// within its scope, and the pauses of the whole cluster.
+        fn list_pauses(
+            &self,
+            request: tonic::Request<super::ListPausesRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListPausesResponse>,
             tonic::Status,
         >> + std::marker::Send;
         /// Cancels one batch of the node group's one-shot jobs that have never started. Repeat the call with `next_page_token`
@@ -15894,6 +16185,141 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::unary::Method::new(ResumeGroupSvc(inner));
+                        let codec = crate::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.NodeService/PauseAllGroups" => {
+                    #[allow(non_camel_case_types)]
+                    struct PauseAllGroupsSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::PauseAllGroupsRequest>
+                    for PauseAllGroupsSvc<T> {
+                        type Response = super::PauseAllGroupsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PauseAllGroupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::pause_all_groups(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::unary::Method::new(PauseAllGroupsSvc(inner));
+                        let codec = crate::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.NodeService/ResumeAllGroups" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResumeAllGroupsSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ResumeAllGroupsRequest>
+                    for ResumeAllGroupsSvc<T> {
+                        type Response = super::ResumeAllGroupsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResumeAllGroupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::resume_all_groups(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::unary::Method::new(ResumeAllGroupsSvc(inner));
+                        let codec = crate::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.NodeService/ListPauses" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListPausesSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ListPausesRequest>
+                    for ListPausesSvc<T> {
+                        type Response = super::ListPausesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListPausesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::list_pauses(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::unary::Method::new(ListPausesSvc(inner));
                         let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -18086,6 +18512,13 @@ pub struct ActOnJobsRequest {
     /// JobTracker may ignore the field and act.
     #[prost(bool, tag = "5")]
     pub dry_run: bool,
+    /// For SUSPEND: when the suspensions end by themselves. Send it only at feature level 19 or later, because an older
+    /// JobTracker ignores the field.
+    #[prost(message, optional, tag = "6")]
+    pub end: ::core::option::Option<PauseEnd>,
+    /// For SUSPEND: the name of the person who makes the request, as free text. At most 128 characters.
+    #[prost(string, tag = "7")]
+    pub by: ::prost::alloc::string::String,
 }
 /// Response message for SelectionService.ActOnJobs.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -115,6 +115,7 @@ pub(super) fn may_edit(command: &Command) -> bool {
         | C::RetrySteps(_) | C::TrackerOnlineWith(_) | C::ChangeGate(_) | C::SetCalendar(_)
         | C::StopWorkflow(_) | C::TrackerStopping(_) | C::ChangeScheduleSet(_) | C::Checkpoint(_) | C::Signal(_)
         | C::RetryFromStart(_) | C::Conditional(_) | C::Overtake(_) | C::CancelWaiting(_)
+        | C::PauseQueueUntil(_) | C::SuspendWith(_) | C::PauseCluster(_) | C::ResumeCluster(_)
         | C::InBulk(_) | C::CancelJobs(_) => false,
     }
 }

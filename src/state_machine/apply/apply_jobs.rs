@@ -147,6 +147,7 @@ fn execute(
             // Resuming the job afterwards would skip the first occurrence of a schedule that starts now.
             if plan.suspends == Some(false) {
                 old.suspended = None;
+                crate::lifecycle::suspension::delete_details(change, id)?;
                 let requester = Requester::of(&command.request, &reason(command));
                 change.log_job(id, LoggedOperation::Resumed, requester)?;
             }

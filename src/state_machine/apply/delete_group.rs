@@ -5,7 +5,7 @@
 
 use raftsman_domain::{Identity, Labels};
 
-use super::tracker_online;
+use super::{pause_cluster, tracker_online};
 use crate::schema::command::DeleteGroup;
 use crate::schema::key::Key;
 use crate::schema::reply::{Rejection, Reply};
@@ -48,6 +48,7 @@ pub(super) fn apply(change: &mut Change<'_>, delete: &DeleteGroup) -> Result<Rep
     }
     change.delete(Key::Sampled(group.clone()))?;
     change.delete(Key::Paused(group.clone()))?;
+    pause_cluster::on_group_deleted(change, group)?;
     change.delete(Key::Group(group.clone()))?;
     Ok(Reply::Done)
 }

@@ -19,7 +19,7 @@ pub(super) fn apply(change: &mut Change<'_>, drain: &Drain) -> Result<Reply, Bas
     if drain.leave && !row.is_online() {
         return Ok(Reply::Rejected(Rejection::TrackerOffline(group.clone(), identity.clone())));
     }
-    let fresh = || Hold { since: change.now(), by: drain.by.clone(), reason: drain.reason.clone() };
+    let fresh = || Hold::new(change.now(), &drain.by, &drain.reason, None);
     let (hold, leave) = match &row.drained {
         Some(drained) if drained.leave || !drain.leave => return Ok(Reply::Changed(false)),
         Some(drained) => (drained.hold.clone(), drain.leave),

@@ -28,12 +28,13 @@ mod feedback_drop;
 mod feedback_failed;
 mod feedback_retry;
 mod guarded;
+mod pause_cluster;
 mod pause_queue;
 mod plan;
 mod prune_jobs;
 mod raise_level;
 mod reclaim;
-mod resume;
+pub(super) mod resume;
 mod resume_queue;
 mod retry;
 mod return_;
@@ -62,7 +63,7 @@ mod update;
 use raftsman_domain::Labels;
 
 use super::schema::command::Command;
-use super::schema::level::{CHECKPOINTS, GATES, JOB_SETS, SCHEDULE_SETS, WORKFLOWS};
+use super::schema::level::{CHECKPOINTS, GATES, JOB_SETS, Rule, SCHEDULE_SETS, WORKFLOWS};
 use super::schema::reply::Reply;
 use super::schema::workflow::StepChoices;
 use super::tables::base_store::BaseError;
@@ -118,7 +119,19 @@ fn route(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError>
         Command::FeedbackRetry(retry) => feedback_retry::apply(change, retry),
         Command::FeedbackDrop(drop) => feedback_drop::apply(change, drop),
         Command::DeleteGroup(delete) => delete_group::apply(change, delete),
-        Command::PauseQueue(pause) => pause_queue::apply(change, pause),
+        Command::PauseQueue(pause) => pause_queue::apply(change, pause, None),
+        Command::PauseQueueUntil(_)
+        | Command::SuspendWith(_)
+        | Command::PauseCluster(_)
+        | Command::ResumeCluster(_)
+            if !Rule::PausesCanEnd.applies_at(change.feature_level()) =>
+        {
+            Ok(Reply::Done)
+        }
+        Command::PauseQueueUntil(it) => pause_queue::apply(change, &it.pause, Some(it.until)),
+        Command::SuspendWith(it) => suspend::apply_with(change, &it.operation, &it.by, it.until),
+        Command::PauseCluster(it) => pause_cluster::pause(change, it),
+        Command::ResumeCluster(it) => pause_cluster::resume(change, it.scope),
         Command::ResumeQueue(resume) => resume_queue::apply(change, resume),
         Command::TrackerStopping(it) => tracker_stopping::apply(change, it),
         Command::Drain(drain) => drain::apply(change, drain),

@@ -5,18 +5,27 @@
 //! long the pause lasts. Start deadlines still apply, and a job that relies on its previous cycle skips an
 //! occurrence while an earlier run waits. An unknown group can be paused before its first job is submitted.
 
+use raftsman_domain::Timestamp;
+
 use crate::schema::command::PauseQueue;
+use crate::schema::key::Key;
 use crate::schema::reply::Reply;
 use crate::schema::row::Hold;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
-/// A second pause changes nothing, so the record keeps the operator who paused the group first.
-pub(super) fn apply(change: &mut Change<'_>, pause: &PauseQueue) -> Result<Reply, BaseError> {
-    if change.paused(&pause.node_group)?.is_some() {
-        return Ok(Reply::Changed(false));
-    }
-    let hold = Hold { since: change.now(), by: pause.by.clone(), reason: pause.reason.clone() };
-    change.put_paused(&pause.node_group, hold)?;
+/// A second pause changes the first only if it ends later.
+pub(super) fn apply(
+    change: &mut Change<'_>,
+    pause: &PauseQueue,
+    until: Option<Timestamp>,
+) -> Result<Reply, BaseError> {
+    let request = Hold::new(change.now(), &pause.by, &pause.reason, until);
+    let hold = match change.paused(&pause.node_group)? {
+        Some(old) => old.lengthened_by(request),
+        None => Some(request),
+    };
+    let Some(hold) = hold else { return Ok(Reply::Changed(false)) };
+    change.put_pause(Key::Paused(pause.node_group.clone()), hold)?;
     Ok(Reply::Changed(true))
 }

@@ -2,7 +2,7 @@
 //! during the suspension are skipped and recorded as one range with a count. For a repeat job they are
 //! counted here; for a cron job the leader's next plan reports them.
 
-use raftsman_domain::{JobId, JobSpec, RunId};
+use raftsman_domain::{JobId, JobSpec, Millis, RunId, Timestamp};
 
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::is_active;
@@ -44,8 +44,30 @@ fn resume(
     if job.suspended.is_none() {
         return Ok(OperationReply::NotSuspended(id));
     }
+    lift(change, (id, job), Requester::of(&command.request, &command.reason), change.now())?;
+    let lives = is_active(change, id)?;
+    Ok(if lives { OperationReply::Resumed(id) } else { OperationReply::Ended(id) })
+}
+
+/// Resumes a job whose suspension has ended at `until`. The occurrences from that time on are not skipped, however late
+/// this is called; they are treated as after any outage.
+pub(crate) fn at_end(change: &mut Change<'_>, id: JobId, until: Timestamp) -> Result<(), BaseError> {
+    // An earlier part of the same command may have ended the job or held it.
+    let (Some(job), Some(_)) = (change.job(id)?, change.suspension(id)?) else { return Ok(()) };
+    let requester = Requester { by: None, reason: "its suspension has reached its end".into() };
+    lift(change, (id, &job), requester, until - Millis::new(1))
+}
+
+/// Ends the suspension, and skips the occurrences up to and including `last_missed`.
+fn lift(
+    change: &mut Change<'_>,
+    (id, job): (JobId, &JobRow),
+    requester: Requester,
+    last_missed: Timestamp,
+) -> Result<(), BaseError> {
     change.put_job(id, JobRow { suspended: None, ..job.clone() })?;
-    change.log_job(id, LoggedOperation::Resumed, Requester::of(&command.request, &command.reason))?;
+    suspension::delete_details(change, id)?;
+    change.log_job(id, LoggedOperation::Resumed, requester)?;
     for (run, live) in change.active_runs(id)? {
         let mut live = ActiveRun::clone(&live);
         if live.extension.approve_by.is_some() {
@@ -63,10 +85,9 @@ fn resume(
         }
     }
     if let Some(row) = change.periodic(id)? {
-        resume_recurrence(change, id, &job.spec, occurrences::current_row(change, &row))?;
+        resume_recurrence(change, id, &job.spec, occurrences::current_row(change, &row), last_missed)?;
     }
-    let lives = is_active(change, id)?;
-    Ok(if lives { OperationReply::Resumed(id) } else { OperationReply::Ended(id) })
+    Ok(())
 }
 
 fn resume_recurrence(
@@ -74,10 +95,11 @@ fn resume_recurrence(
     id: JobId,
     spec: &JobSpec,
     mut row: PeriodicRow,
+    last_missed: Timestamp,
 ) -> Result<(), BaseError> {
     row.suspended = false;
     // An occurrence that the spread is still delaying has not been missed.
-    let missed_until = change.now() - row.extension.delay;
+    let missed_until = last_missed - row.extension.delay;
     match row.recurrence {
         Recurrence::Planned { ended: false, .. } => {
             row.resumed = Some(missed_until);

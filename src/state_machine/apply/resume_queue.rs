@@ -1,5 +1,9 @@
-//! Resumes a paused node group. The runs that accumulated are dispatched in the usual order.
+//! Resumes a node group, whether it has its own pause or all groups are paused. The runs that accumulated are dispatched
+//! in the usual order.
 
+use raftsman_domain::NodeGroup;
+
+use super::pause_cluster;
 use crate::schema::command::ResumeQueue;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
@@ -8,10 +12,17 @@ use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, resume: &ResumeQueue) -> Result<Reply, BaseError> {
-    if change.paused(&resume.node_group)?.is_none() {
+    let group = &resume.node_group;
+    let is_exempted = pause_cluster::exempt(change, group)?;
+    if !is_exempted && change.paused(group)?.is_none() {
         return Ok(Reply::Changed(false));
     }
-    change.delete(Key::Paused(resume.node_group.clone()))?;
-    change.effect(Effect::Ready(resume.node_group.clone()));
+    lift_own_pause(change, group)?;
     Ok(Reply::Changed(true))
+}
+
+pub(super) fn lift_own_pause(change: &mut Change<'_>, group: &NodeGroup) -> Result<(), BaseError> {
+    change.delete(Key::Paused(group.clone()))?;
+    change.effect(Effect::Ready(group.clone()));
+    Ok(())
 }

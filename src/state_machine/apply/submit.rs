@@ -21,7 +21,7 @@ use crate::schema::key::Key;
 use crate::schema::level::{COMPOSITION, EXTENSIONS, GATES, Rule, SCHEDULE_SETS};
 use crate::schema::reply::{Rejection, Reply, SubmitReply};
 use crate::schema::row::{
-    ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason,
+    ActiveRun, ActiveState, FinalState, Hold, JobRow, LoggedOperation, Recurrence, Requester, SkipReason,
     StoredReply,
 };
 use crate::tables::base_store::BaseError;
@@ -208,6 +208,8 @@ pub(super) fn create_suspended(
     change.put_new_job(id, JobRow { suspended: Some(now), ..start::first_revision(now, Arc::clone(spec)) });
     change.put_task_key(spec, id)?;
     change.count(&spec.node_group, |group| group.submitted += 1)?;
+    let details = Hold::new(now, change.caller(), &requester.reason, None);
+    crate::lifecycle::suspension::record_details(change, id, details)?;
     change.log_job(id, LoggedOperation::Suspended, requester)?;
     start::start_schedule(
         change,

@@ -5,7 +5,7 @@
 //! occurrences that are already due are settled first, and no further ones become due. Its runs that are not
 //! executing end, because their scheduled times will have passed when the job is resumed.
 
-use raftsman_domain::JobId;
+use raftsman_domain::{JobId, Timestamp};
 
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::is_active;
@@ -14,20 +14,37 @@ use crate::lifecycle::{occurrences, suspension};
 use crate::schema::command::JobOperation;
 use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::{OperationReply, Reply};
-use crate::schema::row::{ActiveRun, JobRow, LoggedOperation, PeriodicRow, Requester, StoredReply};
+use crate::schema::row::{ActiveRun, Hold, JobRow, LoggedOperation, PeriodicRow, Requester, StoredReply};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
+    apply_with(change, command, "", None)
+}
+
+/// Suspends the job until a time. If `by` is empty, the author is the audited caller.
+pub(super) fn apply_with(
+    change: &mut Change<'_>,
+    command: &JobOperation,
+    by: &str,
+    until: Option<Timestamp>,
+) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &command.request, |change| {
+        let by = if by.is_empty() { change.caller() } else { by };
+        let request = Hold::new(change.now(), by, &command.reason, until);
         match job_lookup::find_with_revision(change, command)? {
-            Ok((id, _)) => suspend(change, id, command).map(StoredReply::Operation),
+            Ok((id, _)) => suspend(change, id, command, request).map(StoredReply::Operation),
             Err(result) => Ok(result),
         }
     })
 }
 
-fn suspend(change: &mut Change<'_>, id: JobId, command: &JobOperation) -> Result<OperationReply, BaseError> {
+fn suspend(
+    change: &mut Change<'_>,
+    id: JobId,
+    command: &JobOperation,
+    request: Hold,
+) -> Result<OperationReply, BaseError> {
     occurrences::settle_all_due(change, id)?;
     let Some(job) = change.job(id)? else { return Ok(OperationReply::NotFound) };
     if !is_active(change, id)? {
@@ -37,8 +54,15 @@ fn suspend(change: &mut Change<'_>, id: JobId, command: &JobOperation) -> Result
         return Ok(OperationReply::CancelRequested(id));
     }
     if job.suspended.is_some() {
-        return Ok(OperationReply::AlreadySuspended(id));
+        // An approval and the hold of a restore have no details, so they never get an end.
+        let Some(longer) = change.suspension(id)?.and_then(|old| old.lengthened_by(request)) else {
+            return Ok(OperationReply::AlreadySuspended(id));
+        };
+        suspension::record_details(change, id, longer)?;
+        change.log_job(id, LoggedOperation::Suspended, Requester::of(&command.request, &command.reason))?;
+        return Ok(OperationReply::Suspended(id));
     }
+    suspension::record_details(change, id, request)?;
     let suspended = Some(change.now());
     change.put_job(id, JobRow { suspended, ..JobRow::clone(&job) })?;
     change.log_job(id, LoggedOperation::Suspended, Requester::of(&command.request, &command.reason))?;

@@ -1,10 +1,13 @@
 //! Advances time. First skips the ready runs whose start deadline has passed and ends those whose pinned
-//! TaskTracker is gone, then reopens throttled gates, and then processes the runs and occurrences that are due. The work per command is bounded. A
+//! TaskTracker is gone, then reopens throttled gates, and then processes the runs and occurrences that are due. Last, it lifts the
+//! pauses that have reached their end. The work per command is bounded. A
 //! `Tick` has no payload; it uses the timestamp of its log entry.
 
 use raftsman_domain::RunId;
 
+use super::{pause_cluster, resume, resume_queue};
 use crate::index::active::Waiter;
+use crate::index::pauses::Paused;
 use crate::lifecycle::checkpoints::{deadlines, review};
 use crate::lifecycle::workflow::approval;
 use crate::lifecycle::{due, end, gates, occurrences, routing};
@@ -30,7 +33,27 @@ pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
     // Half of the budget is left for runs, even if a million key rows expire at once.
     budget -= gates::expire_timers(change, budget / 2)?;
     let due = change.indexes().due_within(change.now(), budget, change.feature_level());
-    process_due(change, due, budget)
+    process_due(change, due, budget)?;
+    lift_ended_pauses(change)?;
+    Ok(Reply::Done)
+}
+
+/// It has a budget of its own, so that a backlog of due runs cannot prolong a pause.
+fn lift_ended_pauses(change: &mut Change<'_>) -> Result<(), BaseError> {
+    let mut budget = DUE_PER_ENTRY_MAX;
+    let ended = Vec::from_iter(change.indexes().pauses().ended(change.now()).take(budget).cloned());
+    for (until, paused) in ended {
+        match paused {
+            Paused::Cluster(scope) => _ = pause_cluster::resume(change, scope)?,
+            Paused::Group(group) => resume_queue::lift_own_pause(change, &group)?,
+            Paused::Job(_) if budget == 0 => {}
+            Paused::Job(job) => {
+                budget = budget.saturating_sub(1 + change.active_runs(job)?.len());
+                resume::at_end(change, job, until)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Processes what would otherwise wait for the remaining ticks of paced bursts.

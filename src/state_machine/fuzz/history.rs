@@ -32,6 +32,7 @@ use crate::schema::extension::CompletionExtension;
 use crate::schema::extension::OnlineExtension;
 use crate::schema::level::NEWEST;
 use crate::schema::limits::{CAPACITY_MAX, FIELDS, Limits};
+use crate::schema::pause::{ClusterPause, PauseCluster, PauseQueueUntil, ResumeCluster, SuspendWith};
 use crate::schema::reply::{OperationReply, SubmitReply};
 use crate::schema::stats::{Histogram, TrackerStats};
 use crate::{Command, LogEntry, Reply};
@@ -231,6 +232,10 @@ impl KnownIds {
             reason: String::new(),
         };
         match choice % 4 {
+            0 if source.flag() => {
+                let until = source.flag().then(|| pause_end(source));
+                Command::SuspendWith(Box::new(SuspendWith { operation: command, by: "ann".into(), until }))
+            }
             0 => Command::Suspend(command),
             1 => Command::Resume(command),
             2 => Command::Trigger(command),
@@ -344,7 +349,21 @@ impl KnownIds {
     fn unwrapped_flow_control_command(&self, source: &mut Source<'_>) -> Command {
         let (node_group, identity) = (group(source), identity(source));
         let (by, reason) = ("ann".to_owned(), "r".repeat(source.below(4)));
-        match source.byte() % 5 {
+        match source.byte() % 8 {
+            5 => {
+                let pause = PauseQueue { node_group, by, reason };
+                Command::PauseQueueUntil(PauseQueueUntil { pause, until: pause_end(source) })
+            }
+            6 => {
+                let until = source.flag().then(|| pause_end(source));
+                Command::PauseCluster(PauseCluster {
+                    scope: source.pick(&ClusterPause::ALL),
+                    by,
+                    reason,
+                    until,
+                })
+            }
+            7 => Command::ResumeCluster(ResumeCluster { scope: source.pick(&ClusterPause::ALL), by }),
             0 => Command::PauseQueue(PauseQueue { node_group, by, reason }),
             1 => Command::ResumeQueue(ResumeQueue { node_group }),
             2 => Command::Drain(Drain { node_group, identity, by, reason, leave: source.flag() }),
@@ -549,6 +568,11 @@ fn schedule(source: &mut Source<'_>, at: u64) -> Schedule {
             first: source.flag().then(|| Timestamp::from_millis(source.number())),
         }),
     }
+}
+
+/// Returns a time within four minutes of the start of the history, which may have passed already.
+fn pause_end(source: &mut Source<'_>) -> Timestamp {
+    Timestamp::from_millis(1_000_000 + u64::from(source.byte()) * 1_000)
 }
 
 fn limits(source: &mut Source<'_>) -> Limits {

@@ -17,6 +17,7 @@ use super::active_ranges::ActiveRanges;
 use super::calendars::CalendarIndex;
 use super::dead_runs::DeadRuns;
 use super::gates::GateIndex;
+use super::pauses::{PauseIndex, Paused};
 use super::pins::PinIndex;
 use super::processes::ProcessIndex;
 use super::trackers::{Member, TrackerIndex};
@@ -68,7 +69,7 @@ pub struct Indexes {
     slots: BTreeMap<SessionId, u32>,
     /// The offline TaskTrackers by the time they went offline, for expiry.
     offline: BTreeSet<(Timestamp, NodeGroup, Identity)>,
-    paused: BTreeSet<NodeGroup>,
+    pauses: PauseIndex,
     /// The API tokens. They are in memory because every request checks one.
     tokens: BTreeMap<TokenId, Arc<TokenRow>>,
     needs_plan: BTreeSet<JobId>,
@@ -165,9 +166,12 @@ impl Indexes {
     /// Like [`Indexes::next_due`], but without the waiting runs and occurrences.
     pub fn next_timer(&self) -> Option<Timestamp> {
         let expires = self.start_by.first().map(|(start_by, _)| *start_by + Millis::new(1));
-        let advances = self.workflows.next_due(&self.paused);
-        let gates = self.gates.next_due(&self.paused);
-        [expires, advances, self.pins.next_deadline(), gates].into_iter().flatten().min()
+        let advances = self.workflows.next_due(&self.pauses);
+        let gates = self.gates.next_due(&self.pauses);
+        [expires, advances, self.pins.next_deadline(), gates, self.pauses.next_end()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Whether the group has TaskTrackers, and each of them may take at least `runs_min` ready runs that would start before
@@ -210,7 +214,7 @@ impl Indexes {
 
     /// Returns the workflow that the advance pass serves in this turn, if any has work.
     pub(crate) fn next_workflow(&self, now: Timestamp, turn: usize) -> Option<RunId> {
-        self.workflows.next(now, &self.paused, turn, || self.gates.first_workflow(&self.paused))
+        self.workflows.next(now, &self.pauses, turn, || self.gates.first_workflow(&self.pauses))
     }
 
     /// The ready runs and pending approvals that can no longer start at `now`, in order.
@@ -378,12 +382,11 @@ impl Indexes {
 
     /// Whether dispatch is paused for the node group.
     pub fn is_paused(&self, group: &NodeGroup) -> bool {
-        self.paused.contains(group)
+        self.pauses.covers(group)
     }
 
-    /// The node groups for which dispatch is paused.
-    pub fn paused_groups(&self) -> impl Iterator<Item = &NodeGroup> {
-        self.paused.iter()
+    pub fn pauses(&self) -> &PauseIndex {
+        &self.pauses
     }
 
     pub fn token(&self, id: &TokenId) -> Option<&Arc<TokenRow>> {
@@ -452,7 +455,7 @@ impl Indexes {
             ("sessions", self.sessions == other.sessions),
             ("slots", self.slots == other.slots),
             ("offline", self.offline == other.offline),
-            ("paused", self.paused == other.paused),
+            ("pauses", self.pauses == other.pauses),
             ("tokens", self.tokens == other.tokens),
             ("on demand", self.on_demand == other.on_demand),
             ("needs plan", self.needs_plan == other.needs_plan),
@@ -480,6 +483,8 @@ impl Indexes {
                 | Key::Tracker(..)
                 | Key::TrackerLabels(..)
                 | Key::Paused(_)
+                | Key::ClusterPause(_)
+                | Key::Suspension(_)
                 | Key::Feedback(..)
                 | Key::DeadRun(..)
                 | Key::Token(_)
@@ -539,12 +544,9 @@ impl Indexes {
                     if let Some(Row::TrackerLabels(labels)) = new { Some(Arc::clone(labels)) } else { None };
                 self.update_tracker(group, identity, |member| member.labels = labels);
             }
-            Key::Paused(group) => {
-                self.paused.remove(group);
-                if new.is_some() {
-                    self.paused.insert(group.clone());
-                }
-            }
+            Key::Paused(group) => self.pauses.update(Paused::Group(group.clone()), old, new),
+            Key::ClusterPause(scope) => self.pauses.update(Paused::Cluster(*scope), old, new),
+            Key::Suspension(job) => self.pauses.update(Paused::Job(*job), old, new),
             Key::Token(id) => {
                 self.tokens.remove(id);
                 if let Some(Row::Token(row)) = new {
@@ -765,6 +767,7 @@ impl Indexes {
     fn insert_periodic(&mut self, job: JobId, row: &PeriodicRow) {
         self.count(&row.node_group, |of| *of.counter_for(&row.recurrence) += 1);
         self.calendars.insert_job(job, row);
+        self.pauses.insert_periodic(row);
         if let Some(at) = row.due_at() {
             self.waiting.insert(&row.node_group, (at, 0, Waiter::Occurrence(job)));
         }
@@ -779,6 +782,7 @@ impl Indexes {
     fn remove_periodic(&mut self, job: JobId, row: &PeriodicRow) {
         self.count(&row.node_group, |of| *of.counter_for(&row.recurrence) -= 1);
         self.calendars.remove_job(job, row);
+        self.pauses.remove_periodic(row);
         if let Some(at) = row.due_at() {
             self.waiting.remove(&row.node_group, (at, 0, Waiter::Occurrence(job)));
         }

@@ -5,6 +5,7 @@ pub(crate) mod active_ranges;
 pub(crate) mod calendars;
 pub(crate) mod dead_runs;
 pub(crate) mod gates;
+pub(crate) mod pauses;
 pub(crate) mod pins;
 pub(crate) mod processes;
 mod queued_children;

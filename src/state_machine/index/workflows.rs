@@ -7,6 +7,7 @@ use raftsman_domain::{NodeGroup, Position, RunId, Timestamp};
 
 use super::queued_children::QueuedChildren;
 use super::ready::ReadyRank;
+use crate::index::pauses::PauseIndex;
 use crate::schema::row::{ActiveRun, ActiveState};
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -84,7 +85,7 @@ impl WorkflowIndex {
     pub(crate) fn next(
         &self,
         now: Timestamp,
-        paused: &BTreeSet<NodeGroup>,
+        paused: &PauseIndex,
         turn: usize,
         gated: impl Fn() -> Option<ReadyRank>,
     ) -> Option<RunId> {
@@ -97,7 +98,7 @@ impl WorkflowIndex {
     }
 
     /// The earliest time at which the advance pass has work.
-    pub(crate) fn next_due(&self, paused: &BTreeSet<NodeGroup>) -> Option<Timestamp> {
+    pub(crate) fn next_due(&self, paused: &PauseIndex) -> Option<Timestamp> {
         if !self.queue.is_empty() || self.first_ready(paused).is_some() {
             return Some(Timestamp::ZERO);
         }
@@ -109,8 +110,8 @@ impl WorkflowIndex {
         self.queue.first().map(|(_, run)| *run)
     }
 
-    fn first_ready(&self, paused: &BTreeSet<NodeGroup>) -> Option<ReadyRank> {
-        let open = self.ready.iter().filter(|(group, _)| !paused.contains(*group));
+    fn first_ready(&self, paused: &PauseIndex) -> Option<ReadyRank> {
+        let open = self.ready.iter().filter(|(group, _)| !paused.covers(group));
         open.filter_map(|(_, ranks)| ranks.first()).min().copied()
     }
 

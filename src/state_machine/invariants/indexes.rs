@@ -34,8 +34,8 @@ pub(super) fn indexes_mirror_rows(tables: &Tables, rows: &AllRows, violations: &
     for (group, ended, run) in &rows.dead_runs {
         rebuilt.update(&Key::DeadRun(group.clone(), *ended, *run), None, Some(&Row::DeadRun));
     }
-    for (group, hold) in &rows.paused {
-        rebuilt.update(&Key::Paused(group.clone()), None, Some(&Row::Paused(Box::new(hold.clone()))));
+    for (key, hold) in &rows.pauses {
+        rebuilt.update(key, None, Some(&Row::Paused(hold.clone())));
     }
     rows.gates.iter().for_each(|(key, row)| rebuilt.update(key, None, Some(row)));
     for (name, row) in &rows.calendars {

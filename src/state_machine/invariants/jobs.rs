@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raftsman_domain::JobId;
 
 use super::{AllRows, Violation, workflows};
+use crate::schema::key::Key;
 use crate::schema::row::{ActiveState, Recurrence, StopReason};
 
 /// Every job is active or is reachable by retention, through a finished run or its own end marker. No job is
@@ -106,6 +107,15 @@ pub(super) fn old_specs_count_their_users(rows: &AllRows, violations: &mut Vec<V
 /// A suspended job has no waiting or ready runs and no planned occurrences, except for runs requested
 /// manually since the suspension.
 pub(super) fn suspended_jobs_dispatch_nothing(rows: &AllRows, violations: &mut Vec<Violation>) {
+    for (key, details) in &rows.pauses {
+        // The timer of such a row would lift another suspension, an approval or a hold.
+        if let Key::Suspension(id) = key
+            && (rows.jobs.get(id).is_none_or(|job| job.suspended != Some(details.since))
+                || rows.active_runs_of(*id).any(|(_, run)| run.awaits_approval()))
+        {
+            violations.push(Violation::Job(*id, "it has the details of another suspension".into()));
+        }
+    }
     for (id, job) in &rows.jobs {
         let suspended = job.suspended.is_some();
         if suspended && !rows.is_active(*id) {

@@ -47,7 +47,8 @@ pub(super) struct AllRows {
     pub(super) clients: BTreeMap<ClientId, ClientRow>,
     pub(super) session_replies: BTreeSet<(ClientId, u64)>,
     pub(super) requests: BTreeSet<(Timestamp, RequestId)>,
-    pub(super) paused: BTreeMap<NodeGroup, Hold>,
+    /// The rows of the three tables of pauses.
+    pub(super) pauses: BTreeMap<Key, Box<Hold>>,
     pub(super) request_ages: BTreeSet<(Timestamp, RequestId)>,
     pub(super) feedback: BTreeMap<(NodeGroup, RunId), Arc<FeedbackRow>>,
     pub(super) feedback_groups: BTreeMap<NodeGroup, FeedbackGroupRow>,
@@ -140,7 +141,9 @@ impl AllRows {
                 self.log_ages.insert((position, run), row);
             }
             (Key::Kept(run), Row::Kept(row)) => _ = self.kept.insert(run, row),
-            (Key::Paused(group), Row::Paused(row)) => drop(self.paused.insert(group, *row)),
+            (key @ (Key::Paused(_) | Key::ClusterPause(_) | Key::Suspension(_)), Row::Paused(row)) => {
+                self.pauses.insert(key, row);
+            }
             (Key::Sampled(group), Row::Sampled(row)) => drop(self.sampled.insert(group, *row)),
             (key @ Key::GroupStats(minute, _), Row::GroupStats(_))
             | (key @ Key::TrackerStats(minute, ..), Row::TrackerStats(_))

@@ -14,7 +14,8 @@ use crate::schema::limits::{
     ALARM_QUEUE_MAX, ALARM_QUEUE_MERGE_FROM, ALARM_QUEUE_PER_ALARM_MAX, ALARM_RETENTION, EXPIRE_MAX,
     SILENCE_MAX,
 };
-use crate::schema::row::Row;
+use crate::schema::pause::ClusterPause;
+use crate::schema::row::{Hold, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -36,7 +37,9 @@ pub(crate) fn recover(
     let group = row.dead_run_subject(rule);
     let own_group = row.group_subject(subject).filter(|_| change.feature_level() >= HEALTH);
     let has_incidents = Rule::AlarmsFormIncidents.applies_at(change.feature_level());
-    let silenced = is_silenced(rule, subject)?
+    let covers_all = |all: Box<Hold>| all.since <= row.raised && all.until().is_none_or(|until| until > now);
+    let silenced = change.cluster_pause(ClusterPause::Alarms)?.is_some_and(covers_all)
+        || is_silenced(rule, subject)?
         || row
             .main_subject(rule, subject)
             .filter(|_| has_incidents)

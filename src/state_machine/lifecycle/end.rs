@@ -311,7 +311,10 @@ fn start_pending_revision(
 fn end_job(change: &mut Change<'_>, id: JobId, row: Option<&JobRow>) -> Result<(), BaseError> {
     match row {
         // Clear the suspension, so that it does not block a later manual run.
-        Some(row) if row.suspended.is_some() => change.put_job(id, JobRow { suspended: None, ..row.clone() }),
+        Some(row) if row.suspended.is_some() => {
+            super::suspension::delete_details(change, id)?;
+            change.put_job(id, JobRow { suspended: None, ..row.clone() })
+        }
         Some(_) | None => Ok(()),
     }
 }

@@ -1,4 +1,5 @@
-//! Suspends the runs of a suspended job, and restores them when the job is resumed.
+//! Suspends the runs of a suspended job, and restores them when the job is resumed. It also keeps the details of a
+//! suspension, which exist only as long as the suspension that they describe.
 
 use raftsman_domain::{JobId, RunId};
 
@@ -7,7 +8,9 @@ use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::start::resubmission;
 use crate::lifecycle::{due, revision};
 use crate::schema::effect::Effect;
-use crate::schema::row::{ActiveRun, ActiveState, FinalState, SkipReason};
+use crate::schema::key::Key;
+use crate::schema::level::Rule;
+use crate::schema::row::{ActiveRun, ActiveState, FinalState, Hold, SkipReason};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -15,6 +18,23 @@ use crate::tables::transaction::Change;
 pub(crate) fn is_suspended(change: &Change<'_>, job: JobId, live: &ActiveRun) -> Result<bool, BaseError> {
     let suspended = change.job(job)?.is_some_and(|job| job.suspended.is_some());
     Ok(suspended && !live.despite_suspend)
+}
+
+/// Stores who has suspended the job, why and until when.
+pub(crate) fn record_details(change: &mut Change<'_>, job: JobId, details: Hold) -> Result<(), BaseError> {
+    if !Rule::PausesCanEnd.applies_at(change.feature_level()) {
+        return Ok(());
+    }
+    change.put_pause(Key::Suspension(job), details)
+}
+
+/// Deletes the details, and so the timer, of a suspension that has ended or has become the hold of a restore.
+pub(crate) fn delete_details(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
+    // Deleting a missing row would change the digest of earlier feature levels.
+    if change.suspension(job)?.is_none() {
+        return Ok(());
+    }
+    change.delete(Key::Suspension(job))
 }
 
 /// Suspends a waiting or ready run. The run of a cron or repeat job ends instead, unless it has done part of its work.

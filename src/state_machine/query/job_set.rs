@@ -408,6 +408,8 @@ struct Situation {
     is_used_up: bool,
     is_expired: bool,
     is_declared_suspended: bool,
+    /// Whether the stored job has a suspension with an end, which a declared suspension removes.
+    suspension_ends: bool,
     /// Whether the stored job has ended with a run that is in the dead queue, or with an edit that needs a choice.
     awaits_retry: bool,
     /// The old task id, if the member and the stored job were found under it.
@@ -500,8 +502,14 @@ impl Situation {
         };
         let hash = definition_hash(&created);
         let before = member.as_ref().map(|member| member.extension.clone()).unwrap_or_default();
+        let suspension_ends = match &stored {
+            Some(job) if job.row.suspended.is_some() => {
+                rows.suspension(job.id)?.is_some_and(|it| it.until().is_some())
+            }
+            Some(_) | None => false,
+        };
         let is_suspended_by_hand = match stored.as_ref().filter(|job| job.is_active()) {
-            Some(job) => job.row.suspended.is_some() && !before.declared_suspended,
+            Some(job) => job.row.suspended.is_some() && !before.declared_suspended && !suspension_ends,
             None => before.pruned_while_suspended,
         };
         let count = used_count::count_of(&created)
@@ -561,6 +569,7 @@ impl Situation {
             is_used_up,
             is_expired,
             is_declared_suspended: definition.extension.suspended,
+            suspension_ends,
             awaits_retry,
             renamed_from,
             rename_problem,
@@ -575,7 +584,7 @@ impl Situation {
             ApplyOutcome::Created => (is_declared || before.pruned_while_suspended).then_some(true),
             ApplyOutcome::Updated | ApplyOutcome::Unchanged => {
                 let job = self.stored.as_ref()?;
-                if job.row.suspended.is_none() {
+                if job.row.suspended.is_none() || self.suspension_ends {
                     return is_declared.then_some(true);
                 }
                 let was_declared = before.declared_suspended && self.member.as_ref()?.job == job.id;

@@ -14,8 +14,7 @@ use super::run_lines::LogMark;
 use crate::schema::key::Key;
 use crate::schema::row::{
     ActiveRun, ActiveState, Attempt, AttemptEnd, FeedbackGroupRow, FeedbackRow, FeedbackState, FinalState,
-    HistoryRow, Hold, JobLogKind, JobRow, LoggedOperation, PeriodicRow, Requester, Row, StopReason,
-    TrackerRow,
+    HistoryRow, JobLogKind, JobRow, LoggedOperation, PeriodicRow, Requester, Row, StopReason, TrackerRow,
 };
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
@@ -280,14 +279,6 @@ impl Rows<'_> {
             *counts.entry(name).or_default() += count;
         }
         Ok(counts)
-    }
-
-    /// Returns who paused a node group and why, if it is paused.
-    pub fn paused(&self, group: &NodeGroup) -> Result<Option<Hold>, BaseError> {
-        match self.get(&Key::Paused(group.clone()))? {
-            Some(Row::Paused(hold)) => Ok(Some(*hold)),
-            Some(_) | None => Ok(None),
-        }
     }
 
     /// Returns the whole job log of a run, oldest first. To read a part of it, use [`Rows::run_lines`].

@@ -11,6 +11,7 @@ pub mod listing;
 pub(crate) mod lookup;
 pub mod next_children;
 pub(crate) mod overdue;
+pub(crate) mod pauses;
 pub(crate) mod queue_depth;
 pub mod references;
 pub mod resolution;

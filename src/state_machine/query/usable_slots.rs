@@ -29,7 +29,7 @@ impl Tables {
     /// proportional to the number of groups, TaskTrackers, kinds and gates, not to the queue lengths.
     pub fn usable_slots(&self) -> BTreeMap<NodeGroup, UsableSlots> {
         let indexes = self.indexes();
-        let groups = indexes.groups().into_iter().chain(indexes.paused_groups());
+        let groups = indexes.groups().into_iter().chain(indexes.pauses().groups());
         let mut all: BTreeMap<NodeGroup, UsableSlots> = groups
             .map(|group| (group.clone(), UsableSlots { executing: 0, startable: self.startable_runs(group) }))
             .collect();

@@ -13,6 +13,7 @@ use raftsman_domain::{
 use serde::{Deserialize, Serialize};
 
 use super::gate::GateChange;
+use super::pause::ClusterPause;
 use super::schedule_set::MembershipChange;
 use super::workflow::StepChoices;
 
@@ -77,6 +78,9 @@ pub enum AuditEvent {
     Bulk(BulkSummary),
     /// Like `Job`, for an operation that a summary counts.
     BulkDetail(AuditedJob, JobAuditEvent),
+    /// All node groups were paused or all alarms silenced, with this end.
+    ClusterPaused(ClusterPause, Option<Timestamp>),
+    ClusterResumed(ClusterPause),
 }
 
 /// What a large bulk request has changed so far.
@@ -118,6 +122,7 @@ pub enum JobAuditEvent {
     Dismissed(RunId),
     /// This run was terminated with its cleanup steps.
     Stopped(RunId),
+    SuspendedUntil(Timestamp),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -130,6 +135,7 @@ pub enum GroupAuditEvent {
     FeedbackDropped(u32),
     /// This many jobs that had never started were cancelled.
     WaitingCancelled(u32),
+    PausedUntil(Timestamp),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -225,7 +231,7 @@ impl AuditEvent {
                 JobAuditEvent::Cancelled | JobAuditEvent::CancelRequested => "job cancel",
                 JobAuditEvent::Terminated(_) | JobAuditEvent::Stopped(_) => "job terminate",
                 JobAuditEvent::Retried(_) => "job retry",
-                JobAuditEvent::Suspended => "job suspend",
+                JobAuditEvent::Suspended | JobAuditEvent::SuspendedUntil(_) => "job suspend",
                 JobAuditEvent::Resumed => "job resume",
                 JobAuditEvent::Triggered(_) => "job trigger",
                 JobAuditEvent::Deleted => "job delete",
@@ -234,7 +240,7 @@ impl AuditEvent {
                 JobAuditEvent::Dismissed(_) => "job dismiss",
             },
             AuditEvent::Group(_, event) => match event {
-                GroupAuditEvent::Paused => "group pause",
+                GroupAuditEvent::Paused | GroupAuditEvent::PausedUntil(_) => "group pause",
                 GroupAuditEvent::Resumed => "group resume",
                 GroupAuditEvent::Deleted => "group delete",
                 GroupAuditEvent::FeedbackRetried(_) => "feedback retry",
@@ -255,8 +261,14 @@ impl AuditEvent {
                 TokenAuditEvent::Created { .. } | TokenAuditEvent::CreatedWithRoles { .. },
             ) => "auth create",
             AuditEvent::Token(_, TokenAuditEvent::Revoked { .. }) => "auth revoke",
-            AuditEvent::Alarm(_, _, Some(_)) => "alarm silence",
-            AuditEvent::Alarm(_, _, None) => "alarm unsilence",
+            AuditEvent::Alarm(_, _, Some(_)) | AuditEvent::ClusterPaused(ClusterPause::Alarms, _) => {
+                "alarm silence"
+            }
+            AuditEvent::Alarm(_, _, None) | AuditEvent::ClusterResumed(ClusterPause::Alarms) => {
+                "alarm unsilence"
+            }
+            AuditEvent::ClusterPaused(ClusterPause::Groups, _) => "group pause",
+            AuditEvent::ClusterResumed(ClusterPause::Groups) => "group resume",
             AuditEvent::Limits(_) => "cluster limits",
             AuditEvent::Note(note) => note.kind.action_name(),
             AuditEvent::JobsApplied { .. } => "apply",
@@ -284,6 +296,8 @@ impl AuditEvent {
             AuditEvent::Token(..)
             | AuditEvent::Calendar(..)
             | AuditEvent::Alarm(..)
+            | AuditEvent::ClusterPaused(..)
+            | AuditEvent::ClusterResumed(_)
             | AuditEvent::Limits(_)
             | AuditEvent::Note(_)
             | AuditEvent::JobsApplied { .. }
@@ -313,7 +327,10 @@ impl AuditEvent {
             AuditEvent::Token(id, _) => id.to_string(),
             AuditEvent::Alarm(rule, None, _) => rule.to_string(),
             AuditEvent::Alarm(rule, Some(subject), _) => format!("{rule} {subject}"),
-            AuditEvent::Limits(_) | AuditEvent::Bulk(_) => String::new(),
+            AuditEvent::Limits(_)
+            | AuditEvent::Bulk(_)
+            | AuditEvent::ClusterPaused(..)
+            | AuditEvent::ClusterResumed(_) => String::new(),
             AuditEvent::Note(note) => note.node.clone(),
             AuditEvent::JobsApplied { set, .. }
             | AuditEvent::JobsPruned { set, .. }

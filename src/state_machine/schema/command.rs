@@ -26,6 +26,7 @@ use super::guard::Guard;
 use super::job_alarm::SetJobAlarms;
 use super::job_set::{ApplyJobs, PruneJobs};
 use super::limits::{Limits, PURGE_MAX};
+use super::pause::{PauseCluster, PauseQueueUntil, ResumeCluster, SuspendWith};
 use super::schedule_set::ChangeScheduleSet;
 use super::stats::{Histogram, JobTrackerStats, QueueDepth, TrackerStats};
 use super::target::SetTarget;
@@ -107,6 +108,10 @@ pub enum Command {
     Conditional(Conditional),
     Overtake(Overtake),
     CancelWaiting(CancelWaiting),
+    PauseQueueUntil(PauseQueueUntil),
+    SuspendWith(Box<SuspendWith>),
+    PauseCluster(PauseCluster),
+    ResumeCluster(ResumeCluster),
     InBulk(InBulk),
     CancelJobs(CancelJobs),
 }

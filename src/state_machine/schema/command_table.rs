@@ -169,6 +169,11 @@ command_table! {
     Overtake           91   URL_JOBS    No            Completion  Unneeded       No     No;
     // The API checks the node group that it names, and denies it to a token that is limited to some kinds.
     CancelWaiting      130  V0_1_3      No            Request     Wrapped        Yes    No;
+    PauseQueueUntil    150  V0_1_3      No            Request     Wrapped        Yes    No;
+    SuspendWith        151  V0_1_3      No            Request     OwnKey         Yes    Target;
+    // The API denies these two to a scoped token.
+    PauseCluster       152  V0_1_3      No            Request     Wrapped        Yes    No;
+    ResumeCluster      153  V0_1_3      No            Request     Wrapped        Yes    No;
     // `InBulk` is audited if the command that it wraps is.
     InBulk             180  V0_1_3      Yes           Request     OwnKey         No     No;
     // It carries the scope of its caller, and leaves the other jobs alone.
@@ -298,6 +303,7 @@ impl Command {
             Command::ApplyJobs(it) => &it.request,
             Command::PruneJobs(it) => &it.request,
             Command::TriggerWith(it) => &it.operation.request,
+            Command::SuspendWith(it) => &it.operation.request,
             Command::Suspend(it) | Command::Resume(it) | Command::Trigger(it) | Command::Delete(it) => {
                 &it.request
             }
@@ -340,6 +346,7 @@ impl Command {
                 on.job.clone()
             }
             Command::TriggerWith(it) => it.operation.job.clone(),
+            Command::SuspendWith(it) => it.operation.job.clone(),
             Command::Update(update) => update.job.clone(),
             Command::Submit(_)
             | Command::ApplyJobs(_)

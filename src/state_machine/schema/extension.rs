@@ -1,6 +1,7 @@
 //! The fields that rows and limits gained from feature level 7 on. To add one, add a line to its block, and set it only
 //! when the cluster has reached the line's level. The blocks of jobs and patches are in [`raftsman_domain::extension`].
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raftsman_domain::extension::extension;
@@ -192,6 +193,16 @@ extension! {
         [tag 86, level 18] edit_dismissed: bool = false,
         /// See [`ActiveRunExtension::secret_input`].
         [tag 125, level 19] secret_input: bool = false,
+    }
+}
+
+extension! {
+    /// Further fields of a [`Hold`](super::row::Hold).
+    pub struct HoldExtension {
+        /// The time at which a `Tick` lifts the pause.
+        [tag 150, level 19] until: Option<Timestamp> = None,
+        /// For the pause of all node groups: those that have been resumed one by one.
+        [tag 151, level 19] resumed_groups: BTreeSet<NodeGroup> = BTreeSet::new(),
     }
 }
 

@@ -10,6 +10,7 @@ use raftsman_domain::{
 };
 
 use super::gate::GateKeyId;
+use super::pause::ClusterPause;
 use super::workflow::{TreeId, TreePart};
 
 /// The key of a row. Each variant is one table, and the variants are in the order of their tags.
@@ -89,6 +90,9 @@ pub enum Key {
     Kept(RunId),
     /// The reports of runs that wait for a notification target.
     Reports(AlarmTarget),
+    ClusterPause(ClusterPause),
+    /// Who suspended a job, why and until when. An approval and the hold of a restore have no such row.
+    Suspension(JobId),
 }
 
 /// The stored tag of each table.
@@ -138,6 +142,8 @@ pub(crate) mod tag {
     pub(crate) const QUEUED_ALARM: u8 = 52;
     pub(crate) const KEPT: u8 = 53;
     pub(crate) const REPORTS: u8 = 54;
+    pub(crate) const CLUSTER_PAUSE: u8 = 55;
+    pub(crate) const SUSPENSION: u8 = 56;
 }
 
 /// The stored tag of each variant of [`TreePart`].
@@ -201,6 +207,8 @@ impl Key {
             Key::QueuedAlarm(..) => tag::QUEUED_ALARM,
             Key::Kept(_) => tag::KEPT,
             Key::Reports(_) => tag::REPORTS,
+            Key::Suspension(_) => tag::SUSPENSION,
+            Key::ClusterPause(_) => tag::CLUSTER_PAUSE,
         }
     }
 
@@ -216,9 +224,12 @@ impl Key {
         match self {
             Key::RaftMeta(slot) => out.push(*slot),
             Key::Meta => {}
-            Key::Job(job) | Key::Periodic(job) | Key::Deleted(job) | Key::RunSummary(job) => {
-                number(out, job.as_u64())
-            }
+            Key::ClusterPause(scope) => out.push(*scope as u8),
+            Key::Job(job)
+            | Key::Periodic(job)
+            | Key::Deleted(job)
+            | Key::RunSummary(job)
+            | Key::Suspension(job) => number(out, job.as_u64()),
             Key::OldSpec(job, revision) | Key::Revision(job, revision) => {
                 number(out, job.as_u64());
                 out.extend_from_slice(&revision.to_be_bytes());
@@ -348,6 +359,7 @@ impl Key {
                 Key::tokens(),
                 Key::dead_runs(),
                 Key::tracker_labels(),
+                (Key::ClusterPause(ClusterPause::Groups), Key::end()),
             ],
         ]
     }
@@ -426,7 +438,7 @@ impl Key {
 
     /// An upper bound for all keys that this version knows.
     pub fn end() -> Key {
-        Key::Reports(AlarmTarget::new("\u{10ffff}".repeat(64)).expect("the name is printable"))
+        Key::Suspension(JobId(Position::MAX))
     }
 
     /// Returns the half-open key range of all kept runs.
@@ -599,6 +611,8 @@ impl Key {
             tag::TREE_OWNER => Key::TreeOwner(rest.run_id()?),
             tag::KEPT => Key::Kept(rest.run_id()?),
             tag::REPORTS => Key::Reports(AlarmTarget::new(rest.name()?).ok()?),
+            tag::SUSPENSION => Key::Suspension(JobId::from_u64(rest.number()?)),
+            tag::CLUSTER_PAUSE => Key::ClusterPause(*ClusterPause::ALL.get(usize::from(rest.byte()?))?),
             tag::UNUSED_TREE => Key::UnusedTree(TreeId(rest.position()?)),
             tag::TREE => Key::Tree(TreeId(rest.position()?), rest.tree_part()?),
             tag::GATE => Key::Gate(NodeGroup::new(rest.name()?).ok()?, GateName::new(rest.name()?).ok()?),
@@ -837,6 +851,8 @@ mod tests {
             any_run().prop_map(Key::Kept),
             any_name().prop_map(|name| Key::Reports(AlarmTarget::new(name).unwrap())),
             any::<u64>().prop_map(|id| Key::UnusedTree(TreeId(Position::from_u64(id)))),
+            any::<u64>().prop_map(|id| Key::Suspension(JobId::from_u64(id))),
+            proptest::sample::select(&ClusterPause::ALL[..]).prop_map(Key::ClusterPause),
             any_tree_key(),
             (any_rule(), "[ab]{1,2}", 255..257u64).prop_map(|(rule, s, n)| Key::QueuedAlarm(
                 rule,

@@ -146,6 +146,8 @@ pub enum Rule {
     ReclaimErrorsMentionNeighbours,
     /// A submit that continues a schedule acts as an update also if the old or the new schedule is a cron expression.
     ContinuedSchedulesKeepTheirRuns,
+    /// A pause can have an end or cover the whole cluster, and a suspension records its author and reason.
+    PausesCanEnd,
     /// A large bulk request has a summary in the audit log, and cancels its plain waiting jobs in batches.
     BulkRequestsAreSummarized,
     /// Deleting a job removes the quotes of its errors from alarms, incidents and breakers.

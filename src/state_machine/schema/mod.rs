@@ -20,6 +20,7 @@ pub mod job_set;
 pub mod key;
 pub mod level;
 pub mod limits;
+pub mod pause;
 pub mod reply;
 pub mod revision;
 pub mod row;

@@ -18,7 +18,8 @@ use super::calendar::CalendarRow;
 use super::checkpoint::{CheckpointRow, SignalRow, StoreRow};
 use super::command::{Fingerprint, OfflineReason, ReclaimReason, RequestKey};
 use super::extension::{
-    ActiveRunExtension, GroupExtension, HistoryExtension, MetaExtension, PeriodicExtension, TrackerExtension,
+    ActiveRunExtension, GroupExtension, HistoryExtension, HoldExtension, MetaExtension, PeriodicExtension,
+    TrackerExtension,
 };
 use super::finished_index::FinishedRow;
 use super::gate::{GateKeyRow, GateRow};
@@ -61,6 +62,8 @@ pub enum Row {
     Deleted(NodeGroup),
     NodeEvent(Box<NodeEventRow>),
     LogAge(LogAgeRow),
+    /// Also stored under [`Key::Suspension`](super::key::Key::Suspension) and
+    /// [`Key::ClusterPause`](super::key::Key::ClusterPause).
     Paused(Box<Hold>),
     /// A node group's counters at the time its last statistics row was written.
     Sampled(Box<GroupRow>),
@@ -543,12 +546,15 @@ impl std::fmt::Debug for TrackerRow {
     }
 }
 
-/// Who paused a node group or drained a TaskTracker, when and why.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+/// Who paused something or drained a TaskTracker, when and why.
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Hold {
     pub since: Timestamp,
     pub by: String,
     pub reason: String,
+    /// It is stored only for a pause, not for a drain.
+    #[serde(skip)]
+    pub extension: HoldExtension,
 }
 
 /// The state of a drained TaskTracker, which gets no new runs.

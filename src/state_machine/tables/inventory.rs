@@ -159,6 +159,8 @@ fn table_name(table: u8) -> String {
         tag::QUEUED_ALARM => "queued_alarms",
         tag::KEPT => "kept_runs",
         tag::REPORTS => "queued_reports",
+        tag::CLUSTER_PAUSE => "cluster_pauses",
+        tag::SUSPENSION => "suspensions",
         other => return format!("table_{other}"),
     }
     .to_owned()

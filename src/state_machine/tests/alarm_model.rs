@@ -19,6 +19,7 @@ const WEEK: Millis = Millis::from_secs(7 * 24 * 3600);
 pub(super) struct Alarms {
     alarms: BTreeMap<(AlarmRule, AlarmSubject), Alarm>,
     silences: BTreeMap<(AlarmRule, Option<AlarmSubject>), Range<Timestamp>>,
+    pub(super) all_silenced: Option<Range<Timestamp>>,
 }
 
 #[derive(Debug)]
@@ -65,7 +66,10 @@ impl Alarms {
                         silence.end > now && (level < HEALTH || silence.start <= existing.since)
                     })
                 };
-                existing.silenced = covers(None) || covers(Some(change.subject.clone()));
+                let covers_all = |all: &Range<Timestamp>| all.end > now && all.start <= existing.since;
+                existing.silenced = self.all_silenced.as_ref().is_some_and(covers_all)
+                    || covers(None)
+                    || covers(Some(change.subject.clone()));
                 existing.recovered = Some(now);
                 false
             }
@@ -93,6 +97,12 @@ impl Alarms {
             Some(until) if until > now => self.silences.insert(key, start..until),
             Some(_) | None => self.silences.remove(&key),
         };
+    }
+
+    /// Returns whether the silence has changed.
+    pub(super) fn silence_all(&mut self, now: Timestamp, until: Timestamp) -> bool {
+        let start = self.all_silenced.as_ref().filter(|old| old.end > now).map_or(now, |old| old.start);
+        self.all_silenced.replace(start..until) != Some(start..until)
     }
 
     pub(super) fn expire(&mut self, now: Timestamp) {

@@ -12,6 +12,7 @@ mod job_sets;
 mod jobs;
 mod manual_retries;
 mod operations;
+pub(super) mod pauses;
 mod positions;
 mod requests;
 mod resubmissions;
@@ -51,8 +52,7 @@ pub(super) struct Model {
     pub(super) trackers: BTreeMap<(NodeGroup, Identity), Tracker>,
     pub(super) clients: BTreeMap<ClientId, Client>,
     requests: BTreeMap<RequestId, (Timestamp, (Fingerprint, Reply))>,
-    /// The paused node groups.
-    pub(super) paused: BTreeSet<NodeGroup>,
+    pub(super) pauses: pauses::Pauses,
     pub(super) alarms: Alarms,
     /// The end markers of periodic jobs. A marker retains its job in the same way as a finished run.
     ends: BTreeSet<(Timestamp, JobId)>,
@@ -320,6 +320,7 @@ impl Model {
             .map(|command| {
                 let mut reply = self.command(command);
                 self.settle_retries();
+                self.settle_suspensions();
                 self.settle_job_sets(&mut reply);
                 reply
             })
@@ -368,9 +369,12 @@ impl Model {
                 RetryTarget::LastDead(job) => model.retry_last_dead(job),
             }),
             Command::Dismiss(it) => self.deduplicate(&it.request, |model| model.dismiss(&it.run)),
-            Command::Suspend(operation) => {
-                self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::suspend))
-            }
+            Command::Suspend(operation) => self.deduplicate(&operation.request, |model| {
+                model.apply_operation(operation, |model, id| model.suspend_until(id, None))
+            }),
+            Command::SuspendWith(it) => self.deduplicate(&it.operation.request, |model| {
+                model.apply_operation(&it.operation, |model, id| model.suspend_until(id, it.until))
+            }),
             Command::Resume(operation) => {
                 self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::resume))
             }
@@ -381,8 +385,11 @@ impl Model {
                 self.deduplicate(&operation.request, |model| model.delete_job(operation))
             }
             Command::Update(it) => self.deduplicate(&it.request, |model| Reply::Updated(model.update(it))),
-            Command::PauseQueue(it) => Reply::Changed(self.paused.insert(it.node_group.clone())),
-            Command::ResumeQueue(it) => Reply::Changed(self.paused.remove(&it.node_group)),
+            Command::PauseQueue(it) => self.pauses.pause_group(&it.node_group, Timestamp::MAX),
+            Command::PauseQueueUntil(it) => self.pauses.pause_group(&it.pause.node_group, it.until),
+            Command::ResumeQueue(it) => self.pauses.resume_group(&it.node_group),
+            Command::PauseCluster(it) => self.pause_cluster(it),
+            Command::ResumeCluster(it) => self.resume_cluster(it.scope),
             Command::Drain(it) => self.drain(it),
             Command::Undrain(it) => self.undrain(it),
             Command::SetSlots(it) => self.set_slots(it),

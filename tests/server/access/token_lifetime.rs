@@ -27,7 +27,7 @@ const SHORT_CALLS: &str = "GetCaller CreateToken ListTokens RevokeToken ListAlar
     SetTarget DeleteTarget ApplyJobs PruneJobs DeclareSchedules ListJobSet ListRevisions RollbackJob ListSchedules CancelWaiting \
     Emit ReadInputs GetSteps ListChildren Explain Backfill ListGates GetGate SetGate SetGateKey ReleaseGateKey DeleteGate \
     ListCalendars GetCalendar GetCalendarMonth SetCalendar DeleteCalendar ListLoginSessions CheckSingleSignOn ListProblems \
-    ListUpcomingRuns GetTimeline \
+    ListUpcomingRuns GetTimeline PauseAllGroups ResumeAllGroups ListPauses \
     WriteCheckpoint ReadCheckpoints Signal GetApproval ListCheckpoints";
 /// The task id of a job that is submitted after the token has ended.
 const TOO_LATE: &str = "too-late";

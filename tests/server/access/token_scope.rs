@@ -23,7 +23,7 @@ const WITHOUT_OBJECT: &str = "Init Subscribe PreviewCron GetCaller OpenClient Li
 const CLUSTER_WIDE: &str = "CreateToken ListTokens RevokeToken TestTarget Status \
     AddNode PromoteNode RemoveNode TransferLeader ExportLog SaveSnapshot Digest GetLimits SetLimits FinishUpgrade \
     ListFeedbackGroups ListSlowEntries GetLogLevel SetLogLevel SetTarget DeleteTarget SetCalendar DeleteCalendar \
-    ListLoginSessions CheckSingleSignOn";
+    ListLoginSessions CheckSingleSignOn PauseAllGroups ResumeAllGroups";
 
 const DENIED: Option<Reason> = Some(Reason::PermissionDenied);
 const HIDDEN: Option<Reason> = Some(Reason::JobNotFound);
@@ -240,6 +240,10 @@ impl ScopeFixture {
             ("DeclareSchedules", json!({ "job_set": "s" }), FILTERED),
             ("ListJobSet", json!({ "job_set": "s" }), FILTERED),
             ("ListProblems", json!({}), FILTERED),
+            ("ListPauses", json!({}), FILTERED),
+            ("ListPauses", json!({ "node_group": "payroll" }), DENIED),
+            ("SilenceAlarm", json!({ "rule": "all", "span": "60s", "by": "eve" }), DENIED),
+            ("UnsilenceAlarm", json!({ "rule": "all", "by": "eve" }), DENIED),
             ("ListSchedules", json!({}), FILTERED),
             ("ListSchedules", json!({ "node_group": "payroll" }), DENIED),
             ("ListUpcomingRuns", json!({}), FILTERED),

@@ -19,7 +19,8 @@ use fixture::{Fixture, changed, one_shot, periodic};
 /// The calls that may change something but neither delete, replace nor rerun.
 const OTHER_CALLS: &str = "OpenClient Resume SelectJobs PreviewCron Hear Poll Report Complete Return CreateToken Init AddNode \
     PromoteNode TransferLeader SetLogLevel SilenceAlarm UnsilenceAlarm TestTarget PauseGroup ResumeGroup DrainTaskTracker \
-    UndrainTaskTracker SetSlots Emit ReadInputs CheckSingleSignOn WriteCheckpoint ReadCheckpoints Signal";
+    UndrainTaskTracker SetSlots Emit ReadInputs CheckSingleSignOn WriteCheckpoint ReadCheckpoints Signal \
+    PauseAllGroups ResumeAllGroups";
 
 #[test]
 fn every_call_that_changes_something_is_classified() {

@@ -20,6 +20,7 @@ use raftsman_state_machine::schema::command::{
     SkippedRange, TrackerOnline,
 };
 use raftsman_state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
+use raftsman_state_machine::schema::pause::ClusterPause;
 use raftsman_state_machine::schema::token::SetToken;
 use raftsman_storage::AppliedEntry;
 use serde_json::{Map, Value, json};
@@ -171,6 +172,21 @@ fn command(command: &Command) -> Value {
         Command::PauseQueue(pause) => json!({"pause_queue": {
             "node_group": text(&pause.node_group), "by": pause.by, "reason": pause.reason,
         }}),
+        Command::PauseQueueUntil(it) => json!({"pause_queue": {
+            "node_group": text(&it.pause.node_group), "by": it.pause.by, "reason": it.pause.reason,
+            "until": text(it.until),
+        }}),
+        Command::SuspendWith(it) => {
+            let mut fields = on_job(&it.operation);
+            (fields["by"], fields["until"]) = (json!(it.by), json!(it.until.map(text)));
+            json!({"suspend": fields})
+        }
+        Command::PauseCluster(it) => json!({"pause_cluster": {
+            "scope": pause_scope(it.scope), "by": it.by, "reason": it.reason, "until": it.until.map(text),
+        }}),
+        Command::ResumeCluster(it) => {
+            json!({"resume_cluster": {"scope": pause_scope(it.scope), "by": it.by}})
+        }
         Command::ResumeQueue(resume) => json!({"resume_queue": {"node_group": text(&resume.node_group)}}),
         Command::Drain(drain) => json!({"drain": {
             "node_group": text(&drain.node_group), "identity": text(&drain.identity), "by": drain.by,
@@ -308,6 +324,13 @@ fn alarm_notification(report: &AlarmDelivery) -> Value {
         "rule": text(report.rule), "subject": text(&report.subject), "id": text(report.id),
         "target": text(&report.target), "news": event,
     })
+}
+
+fn pause_scope(scope: ClusterPause) -> &'static str {
+    match scope {
+        ClusterPause::Groups => "groups",
+        ClusterPause::Alarms => "alarms",
+    }
 }
 
 pub(super) fn on_job(operation: &JobOperation) -> Value {

@@ -11,6 +11,7 @@ use raftsman_state_machine::schema::command::{
     Cancel, Dismiss, JobOperation, JobRef, Retry, RetryTarget, RunRef, Terminate, TriggerWith,
 };
 use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::pause::SuspendWith;
 use raftsman_state_machine::schema::reply::{CancelReply, OperationReply, Rejection};
 use raftsman_state_machine::schema::row::Recurrence;
 use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
@@ -20,12 +21,14 @@ use tonic::Status;
 use super::precondition::Precondition;
 use super::service::{parse_reason, reply_error};
 use super::{views, workflow_retry};
+use crate::auth::author::author;
 use crate::common::backend::Backend;
 use crate::common::handler_support::{
     commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_after_entry,
     rejection_status, request_key, require_level,
 };
 use crate::common::planning::{Planning, plan_field};
+use crate::services::{dispatch_controls, pauses};
 
 pub(crate) async fn cancel(
     tracker: &Planning<'_>,
@@ -305,13 +308,27 @@ fn operation_result(done: &Committed) -> Result<&OperationReply, Status> {
     }
 }
 
+/// Below the feature level that can store it, the author's name is dropped.
+fn suspend_command(tracker: &dyn Backend, request: pb::SuspendRequest) -> Result<Command, Status> {
+    let until = pauses::parse_end(tracker, request.end)?;
+    let (by, _) = dispatch_controls::check_text_lengths(author(request.by.clone()), String::new())?;
+    let operation = suspend_of(request)?;
+    let has_author = !by.is_empty()
+        && level::Rule::PausesCanEnd.applies_at(tracker.with_state(StateMachine::feature_level));
+    Ok(if has_author || until.is_some() {
+        Command::SuspendWith(Box::new(SuspendWith { operation, by, until }))
+    } else {
+        Command::Suspend(operation)
+    })
+}
+
 pub(crate) async fn suspend(
     planning: &Planning<'_>,
     request: pb::SuspendRequest,
 ) -> Result<pb::SuspendResponse, Status> {
     let tracker: &dyn Backend = planning;
     use pb::SuspendOutcome as Outcome;
-    let done = propose_command(tracker, Command::Suspend(suspend_of(request)?)).await?;
+    let done = propose_command(tracker, suspend_command(tracker, request)?).await?;
     let (outcome, job, final_state) = match operation_result(&done)? {
         OperationReply::Suspended(job) => (Outcome::Suspended, Some(job), None),
         OperationReply::AlreadySuspended(job) => (Outcome::AlreadySuspended, Some(job), None),

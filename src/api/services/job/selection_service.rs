@@ -23,6 +23,7 @@ use crate::common::backend::Backend;
 use crate::common::handler_support::{DEADLINE, invalid_argument};
 use crate::common::idempotency::{IdempotencyKey, StepKey};
 use crate::common::planning::{Planning, plan_field};
+use crate::services::{dispatch_controls, pauses};
 
 /// The maximum number of operations in one request.
 pub(super) const OPERATIONS_MAX: u32 = 1_000;
@@ -61,6 +62,8 @@ pub(crate) async fn act_on_jobs(
         operations::require_dismiss_support(tracker)?;
     }
     let parsed = IdempotencyKey::of(request.idempotency.take(), "act_on_jobs", &request)?;
+    pauses::parse_end(tracker, request.end)?;
+    dispatch_controls::check_text_lengths(request.by.clone(), String::new())?;
     let deadline = Instant::now() + DEADLINE;
     let is_large = request.ids.len() > SMALL_REQUEST_MAX
         && !request.dry_run
@@ -68,8 +71,14 @@ pub(crate) async fn act_on_jobs(
     let bulk_id = is_large.then(|| parsed.bulk_id());
     let new_planning = || Planning::new(tracker, request.dry_run).in_bulk(bulk_id.clone());
     let item = |(number, id): (u32, &String)| {
-        let item =
-            Operation { action, id: id.clone(), reason: request.reason.clone(), step: parsed.step(number) };
+        let item = Operation {
+            action,
+            id: id.clone(),
+            reason: request.reason.clone(),
+            end: request.end,
+            by: request.by.clone(),
+            step: parsed.step(number),
+        };
         let planning = new_planning();
         async move { item.run_with_retries(&planning, deadline).await.map(|result| (result, planning.plan_at(0))) }
     };
@@ -127,6 +136,9 @@ fn validate(request: &pb::ActOnJobsRequest) -> Result<pb::JobAct, Status> {
         };
         problems.push(FieldError::new("ids", format!("has {id:?}, which is not {wanted}")));
     }
+    if request.end.is_some() && action != pb::JobAct::Suspend {
+        problems.push(FieldError::new("end", "applies only to SUSPEND; omit it"));
+    }
     parse_reason(&request.reason)?;
     if problems.is_empty() { Ok(action) } else { Err(invalid_argument(problems)) }
 }
@@ -139,6 +151,9 @@ struct Operation {
     action: pb::JobAct,
     id: String,
     reason: String,
+    /// The end and the author of a suspension.
+    end: Option<pb::PauseEnd>,
+    by: String,
     step: StepKey,
 }
 
@@ -230,7 +245,13 @@ impl Operation {
             }
             pb::JobAct::Suspend => {
                 use pb::SuspendOutcome::Suspended;
-                on_job!(SuspendRequest, suspend_request, operations::suspend, "SUSPEND_OUTCOME_", Suspended)
+                let suspend = |tracker, request| {
+                    operations::suspend(
+                        tracker,
+                        pb::SuspendRequest { end: self.end, by: self.by.clone(), ..request },
+                    )
+                };
+                on_job!(SuspendRequest, suspend_request, suspend, "SUSPEND_OUTCOME_", Suspended)
             }
             pb::JobAct::Resume => {
                 use pb::ResumeOutcome::Resumed;

@@ -257,6 +257,7 @@ pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::Sto
         counts: None,
         why_waiting: waiting.as_ref().map(|waiting| waiting.sentence.clone()).unwrap_or_default(),
         waiting: waiting.map(|waiting| waiting.details),
+        suspension: crate::services::pauses::suspension(reasons.rows(), view)?,
         suspend_time: view.row.suspended_since().map(timestamp),
         submitted_by: spec.submitted_by.clone(),
         payload_bytes: u32::try_from(spec.payload.len()).unwrap_or(u32::MAX),

@@ -248,7 +248,19 @@ impl<'a> Explainer<'a> {
             return Ok(advised("held_by_restore", description, Some(&advice)));
         }
         let (by, reason) = self.requester(job, LoggedOperation::Suspended, "suspend")?;
-        let description = with_detail(format!("job {job} was suspended at {since}{by}"), &reason);
+        let details = self.rows.suspension(job)?;
+        let until = details
+            .as_ref()
+            .and_then(|it| it.until())
+            .map(|until| format!(" until {until}"))
+            .unwrap_or_default();
+        // The audit log names the token, whereas the details have the name that its holder gave.
+        let by = match &details {
+            Some(details) if by.is_empty() && !details.by.is_empty() => format!(" by {}", details.by),
+            Some(_) | None => by,
+        };
+        let reason = details.map_or(reason, |details| details.reason);
+        let description = with_detail(format!("job {job} was suspended at {since}{by}{until}"), &reason);
         Ok(advised("suspended", description, Some(&advice)))
     }
 

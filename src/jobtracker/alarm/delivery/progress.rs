@@ -85,7 +85,7 @@ pub(super) fn apply_silences(tracker: &JobTracker, silences: &[SilenceView]) {
     tracker.alarms().local.send_if_modified(|local| {
         let unmarked = local.unfinished().filter(|(_, row)| !row.is_raised() && !row.silenced);
         let covered = unmarked.filter(|((rule, subject), row)| {
-            silences.iter().any(|silence| silence.covers(*rule, subject) && silence.row.since <= row.raised)
+            silences.iter().any(|silence| silence.covers(*rule, subject) && silence.since <= row.raised)
         });
         let covered: Vec<_> = covered.map(|(key, row)| (key.clone(), row.id)).collect();
         for (key, id) in &covered {

@@ -43,7 +43,7 @@ impl StoredSettings {
         let reader = tracker.clone();
         match tracker.unless_disk_stalls(async move { reader.read(read) }).await {
             Some(current) => *self = current?,
-            None => self.silences.retain(|silence| silence.row.until > now),
+            None => self.silences.retain(|silence| silence.until > now),
         }
         Ok(())
     }

@@ -30,9 +30,17 @@ pub(crate) fn after_run(change: &mut Change<'_>, ended: EndedWithEdit) -> Result
     let Some(edited) = change.rows_before().edited_run(ended.job, &job.spec)? else { return Ok(()) };
     if edited.is_unrelated && edited.doubt.is_none() {
         let job = JobRow { suspended: ended.suspended, ..JobRow::clone(&job) };
-        return end::start_applied_work(change, ended.job, &job);
+        end::start_applied_work(change, ended.job, &job)?;
+    } else {
+        let reason = "a job file edited the steps during the run".to_owned();
+        continue_run(change, &edited, ended.suspended, reason)?;
     }
-    continue_run(change, &edited, ended.suspended, "a job file edited the steps during the run".to_owned())
+    match ended.details {
+        Some(details) if change.job(ended.job)?.is_some_and(|job| job.suspended.is_some()) => {
+            suspension::record_details(change, ended.job, *details)
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Continues the run with the job's newest revision. If the job is `suspended`, the retry waits for its resume.

@@ -62,6 +62,7 @@ fn effect_of(command: &Command) -> Option<Effect<'_>> {
         | Command::ChangeScheduleSet(_)
         // These decide nothing.
         | Command::Suspend(_)
+        | Command::SuspendWith(_)
         | Command::Dismiss(_)
         | Command::Signal(_)
         | commands_with!(scope, No) => return None,

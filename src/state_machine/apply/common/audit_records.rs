@@ -110,6 +110,12 @@ impl PendingAudit {
                 }
                 _ => on_job(job_event(reply)?),
             },
+            Command::SuspendWith(it) => match reply {
+                Reply::Operation(OperationReply::Suspended(_) | OperationReply::Ended(_)) => {
+                    on_job(it.until.map_or(JobAuditEvent::Suspended, JobAuditEvent::SuspendedUntil))
+                }
+                _ => None,
+            },
             Command::Resume(_) => match reply {
                 Reply::Operation(OperationReply::Resumed(_) | OperationReply::Ended(_)) => {
                     on_job(JobAuditEvent::Resumed)
@@ -117,6 +123,15 @@ impl PendingAudit {
                 _ => on_job(job_event(reply)?),
             },
             Command::PauseQueue(it) => is_changed.then(|| on_group(&it.node_group, GroupAuditEvent::Paused)),
+            Command::PauseQueueUntil(it) => {
+                is_changed.then(|| on_group(&it.pause.node_group, GroupAuditEvent::PausedUntil(it.until)))
+            }
+            Command::PauseCluster(it) => is_changed.then(|| {
+                // The command has just written the row, whose end may be later than the requested one.
+                let until = change.cluster_pause(it.scope).ok().flatten().and_then(|pause| pause.until());
+                AuditEvent::ClusterPaused(it.scope, until)
+            }),
+            Command::ResumeCluster(it) => is_changed.then_some(AuditEvent::ClusterResumed(it.scope)),
             Command::ResumeQueue(it) => {
                 is_changed.then(|| on_group(&it.node_group, GroupAuditEvent::Resumed))
             }
@@ -330,6 +345,10 @@ fn signer_and_reason(command: &Command) -> (&str, &str) {
         Command::ApplyJobs(it) => ("", &it.reason),
         Command::PruneJobs(it) => ("", &it.reason),
         Command::PauseQueue(it) => (&it.by, &it.reason),
+        Command::PauseQueueUntil(it) => (&it.pause.by, &it.pause.reason),
+        Command::SuspendWith(it) => (&it.by, &it.operation.reason),
+        Command::PauseCluster(it) => (&it.by, &it.reason),
+        Command::ResumeCluster(it) => (&it.by, ""),
         Command::Drain(it) => (&it.by, &it.reason),
         Command::SilenceAlarm(it) => (it.by.as_str(), ""),
         Command::SetLimits(_)

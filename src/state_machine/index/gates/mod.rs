@@ -22,6 +22,7 @@ use std::sync::Arc;
 use raftsman_domain::{GateKey, GateName, NodeGroup, RunId, Timestamp};
 
 use super::ready::ReadyRank;
+use crate::index::pauses::PauseIndex;
 use crate::schema::gate::{GateKeyId, GateKeyRow, GateRow};
 use crate::schema::row::ActiveRun;
 
@@ -88,8 +89,8 @@ impl GateIndex {
     }
 
     /// The earliest time at which a `Tick` or the advance pass has work.
-    pub(super) fn next_due(&self, paused: &BTreeSet<NodeGroup>) -> Option<Timestamp> {
-        if self.with_workflows.iter().any(|(group, _)| !paused.contains(group)) {
+    pub(super) fn next_due(&self, paused: &PauseIndex) -> Option<Timestamp> {
+        if self.with_workflows.iter().any(|(group, _)| !paused.covers(group)) {
             return Some(Timestamp::ZERO);
         }
         self.timers.first().map(|(at, ..)| *at)
@@ -104,8 +105,8 @@ impl GateIndex {
     }
 
     /// The most urgent ready workflow that its gate lets start.
-    pub(super) fn first_workflow(&self, paused: &BTreeSet<NodeGroup>) -> Option<ReadyRank> {
-        let open = self.with_workflows.iter().filter(|(group, _)| !paused.contains(group));
+    pub(super) fn first_workflow(&self, paused: &PauseIndex) -> Option<ReadyRank> {
+        let open = self.with_workflows.iter().filter(|(group, _)| !paused.covers(group));
         open.filter_map(|(group, name)| self.get(group, name)?.next_run(|lane| lane.is_workflow)).min()
     }
 

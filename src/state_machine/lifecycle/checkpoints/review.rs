@@ -14,6 +14,9 @@ use crate::schema::row::{
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
+/// The stored reason in the job log of a held job.
+pub(crate) const HELD_BY_RESTORE: &str = "held for review by a restore";
+
 /// Handles a run whose deadline is in doubt and has passed. A hold would stop a whole schedule, so a scheduled run becomes dead.
 pub(crate) fn on_timeout(change: &mut Change<'_>, run: RunId, live: &ActiveRun) -> Result<(), BaseError> {
     let root = live.extension.child.as_ref().map_or(run, |link| link.root);
@@ -41,10 +44,11 @@ pub(crate) fn hold(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError>
 
 pub(crate) fn suspend_job(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<(), BaseError> {
     change.put_job(id, JobRow { suspended: JobRow::HELD, ..job.clone() })?;
+    suspension::delete_details(change, id)?;
     if let Some(row) = change.periodic(id)? {
         change.put_periodic(id, PeriodicRow { suspended: true, ..PeriodicRow::clone(&row) })?;
     }
-    let requester = Requester { by: None, reason: "held for review by a restore".into() };
+    let requester = Requester { by: None, reason: HELD_BY_RESTORE.into() };
     change.log_job(id, LoggedOperation::Suspended, requester)?;
     for (run, active) in change.active_runs(id)? {
         let active = ActiveRun { despite_suspend: false, ..ActiveRun::clone(&active) };

@@ -11,16 +11,18 @@ use crate::query::work::{has_other_steps, is_same_apart_from_steps, is_same_work
 use crate::schema::job_set::SetMemberRow;
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
-use crate::schema::row::{ActiveRun, FinalState, JobRow, Row, StopReason};
+use crate::schema::row::{ActiveRun, FinalState, Hold, JobRow, Row, StopReason};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 /// A job whose run has just ended, and whose steps a job file edited during that run.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct EndedWithEdit {
     pub(crate) job: JobId,
     /// The suspension that the job has lost by ending.
     pub(crate) suspended: Option<Timestamp>,
+    /// The details of that suspension.
+    pub(crate) details: Option<Box<Hold>>,
 }
 
 /// Whether the job's set declares other work than the ending run has done, so that the job starts again from the beginning. The

@@ -62,7 +62,11 @@ pub(super) fn end_parent(
                 run_end.final_state,
             )? =>
         {
-            Some(EndedWithEdit { job: run.job, suspended: job.suspended })
+            Some(EndedWithEdit {
+                job: run.job,
+                suspended: job.suspended,
+                details: change.suspension(run.job)?,
+            })
         }
         Some(_) | None => None,
     };

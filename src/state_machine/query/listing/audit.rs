@@ -112,6 +112,8 @@ fn has_target(event: &AuditEvent, target: &str) -> bool {
             | AuditEvent::TaskTracker(..)
             | AuditEvent::Limits(_)
             | AuditEvent::Bulk(_)
+            | AuditEvent::ClusterPaused(..)
+            | AuditEvent::ClusterResumed(_)
             | AuditEvent::Note(_) => false,
         }
 }

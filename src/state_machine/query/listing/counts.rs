@@ -36,6 +36,7 @@ pub struct CountsSnapshot {
     pub(super) load: LoadSnapshot,
     /// The counts per group. Of the executing runs, they include only workflows, which no TaskTracker executes.
     pub(super) groups: BTreeMap<NodeGroup, GroupCounts>,
+    pub(super) suspended_schedules: BTreeMap<NodeGroup, u64>,
 }
 
 /// A TaskTracker's row with its number of executing runs.
@@ -70,6 +71,7 @@ impl Tables {
         CountsSnapshot {
             load: self.load_snapshot(),
             groups: indexes.groups().into_iter().map(counts).collect(),
+            suspended_schedules: indexes.pauses().suspended_schedules().clone(),
         }
     }
 }

@@ -7,8 +7,9 @@ use raftsman_domain::NodeGroup;
 
 use super::counts::CountsSnapshot;
 use crate::index::active::GroupCounts;
+use crate::query::pauses::GroupPause;
 use crate::schema::key::Key;
-use crate::schema::row::{GroupRow, Hold, Row};
+use crate::schema::row::{GroupRow, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 
@@ -24,8 +25,8 @@ pub struct GroupView {
     pub trackers_offline: u32,
     /// The total concurrency of the group's online TaskTrackers.
     pub slots: u64,
-    /// The operator and reason of the pause, if the group is paused.
-    pub paused: Option<Hold>,
+    pub paused: Option<GroupPause>,
+    pub suspended_schedules: u64,
 }
 
 impl Rows<'_> {
@@ -46,10 +47,14 @@ impl Rows<'_> {
                 view(group, &|view| view.counters = *row);
             }
         }
-        for row in self.scan(Bound::Included(&Key::first_paused()), &Key::alarms().0) {
-            if let (Key::Paused(group), Row::Paused(hold)) = row? {
-                view(group, &|view| view.paused = Some(Hold::clone(&hold)));
-            }
+        for (group, count) in &counts.suspended_schedules {
+            view(group.clone(), &|view| view.suspended_schedules = *count);
+        }
+        let (mut own_pauses, all_paused) =
+            (BTreeMap::from_iter(self.own_pauses()?), self.all_groups_pause()?);
+        own_pauses.keys().for_each(|group| view(group.clone(), &|_| ()));
+        for (group, view) in &mut found {
+            view.paused = GroupPause::of(group, own_pauses.remove(group), all_paused.as_ref());
         }
         for tracker in self.trackers(&counts.load)? {
             let Some(group_view) = found.get_mut(&tracker.node_group) else { continue };
@@ -90,6 +95,7 @@ impl GroupView {
             trackers_offline: 0,
             slots: 0,
             paused: None,
+            suspended_schedules: 0,
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::schema::command::{
 use crate::schema::finished_index::FinishedRow;
 use crate::schema::gate::{GateKeyRow, GateRow};
 use crate::schema::job_set::{ApplyJobs, SetMemberRow};
-use crate::schema::row::{ActiveRun, GroupRow, HistoryRow, MetaRow, PeriodicRow, TrackerRow};
+use crate::schema::row::{ActiveRun, GroupRow, HistoryRow, Hold, MetaRow, PeriodicRow, TrackerRow};
 use crate::schema::run_summary::RunSummaryRow;
 use crate::schema::target::{SetTarget, TargetRow};
 use crate::schema::token::{SetToken, TokenRow};
@@ -249,7 +249,7 @@ macro_rules! with_one_extension {
 with_one_extension!(ActiveRun, AlarmRow, FinishedRow, GateKeyRow, GroupRow, HistoryRow, PeriodicRow);
 with_one_extension!(AlarmsNotified, CalendarRow, GateRow, RunSummaryRow, SetCalendar, SetMemberRow);
 
-with_one_extension!(TrackerOnline, TrackerRow);
+with_one_extension!(Hold, TrackerOnline, TrackerRow);
 
 impl Extended for TrackerOnlineWith {
     fn visit(&self, visitor: &mut impl Visitor) {

@@ -10,7 +10,7 @@ use raftsman_domain::{JobSpec, Millis, ShiftProgress, Timestamp};
 use crate::schema::calendar::CalendarRow;
 use crate::schema::command::JobPlan;
 use crate::schema::limits::{PLAN_AHEAD_MIN, PLAN_DELAYED_MAX};
-use crate::schema::row::{PeriodicRow, Recurrence};
+use crate::schema::row::{Hold, PeriodicRow, Recurrence};
 
 impl PeriodicRow {
     /// When a `Tick` next has work for the job: its next occurrence, unless the plan is stalled, or the end of its wait
@@ -202,4 +202,5 @@ macro_rules! debug_with_extension {
 debug_with_extension!(
     PeriodicRow: node_group, revision, recurrence, settled, next_number, active_runs, last_skip, suspended, resumed
 );
+debug_with_extension!(Hold: since, by, reason);
 debug_with_extension!(JobPlan: job, revision, after, resumed, suspended, skipped, scheduled_times, ended);

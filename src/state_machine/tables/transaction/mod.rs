@@ -34,6 +34,7 @@ use crate::schema::gate::{GateKeyRow, GateRow};
 use crate::schema::job_set::SetMemberRow;
 use crate::schema::key::Key;
 use crate::schema::limits::{JOB_LINES_MAX, Limits};
+use crate::schema::pause::ClusterPause;
 use crate::schema::revision::RevisionRow;
 use crate::schema::row::{
     ActiveRun, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, HistoryRow, Hold, JobLogKind, JobLogRow,
@@ -400,6 +401,8 @@ impl Change<'_> {
     table!(ClientRow as Client, get client(client: ClientId) by Key::Client(client));
     table!(Box<SessionReplyRow> as SessionReply, get session_reply(client: ClientId, sequence: u64) by Key::SessionReply(client, sequence));
     table!(Box<Hold> as Paused, get paused(group: &NodeGroup) by Key::Paused(group.clone()));
+    table!(Box<Hold> as Paused, get cluster_pause(scope: ClusterPause) by Key::ClusterPause(scope));
+    table!(Box<Hold> as Paused, get suspension(job: JobId) by Key::Suspension(job));
     table!(Box<RequestRow> as Request, get request(request: &RequestId) by Key::Request(request.clone()));
     table!(Box<AlarmRow> as Alarm, get alarm(rule: AlarmRule, subject: &AlarmSubject) by Key::Alarm(rule, subject.clone()));
     table!(Box<AuditRow> as Audit, get audit_row(number: u64) by Key::Audit(number));
@@ -513,8 +516,9 @@ impl Change<'_> {
         self.put(Key::Tracker(group.clone(), identity.clone()), Row::Tracker(Arc::new(row)))
     }
 
-    pub(crate) fn put_paused(&mut self, group: &NodeGroup, row: Hold) -> Result<(), BaseError> {
-        self.put(Key::Paused(group.clone()), Row::Paused(Box::new(row)))
+    /// Writes a row of any of the three tables of pauses.
+    pub(crate) fn put_pause(&mut self, key: Key, row: Hold) -> Result<(), BaseError> {
+        self.put(key, Row::Paused(Box::new(row)))
     }
 
     pub(crate) fn put_client(&mut self, client: ClientId, row: ClientRow) -> Result<(), BaseError> {

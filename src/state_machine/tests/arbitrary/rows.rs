@@ -182,7 +182,7 @@ fn tracker() -> BoxedStrategy<TrackerRow> {
 }
 
 fn hold() -> BoxedStrategy<Hold> {
-    (timestamp(), text(), text()).prop_map(|(since, by, reason)| Hold { since, by, reason }).boxed()
+    (timestamp(), text(), text()).prop_map(|(since, by, reason)| Hold::new(since, &by, &reason, None)).boxed()
 }
 
 fn job_operation() -> BoxedStrategy<LoggedOperation> {

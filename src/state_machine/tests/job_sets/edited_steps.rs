@@ -325,6 +325,19 @@ fn a_cancel_withdraws_an_edit_and_a_suspension_holds_its_retry() {
 }
 
 #[test]
+fn the_end_of_a_suspension_releases_the_retry_of_an_edit() {
+    let (mut it, job) = half_done(NEWEST, 0);
+    let push = it.only_push();
+    it.apply_job(&in_groups(0, audited_payout()));
+    it.suspend_for(job, 10);
+    it.end_execution(&push, Action::ExecuteSuccess);
+    it.wait(1);
+    assert!(it.dispatch().is_empty());
+    it.wait(9);
+    assert_eq!(it.work_off(job, ""), ["audit"]);
+}
+
+#[test]
 fn unrelated_steps_that_are_applied_during_a_run_start_from_the_beginning() {
     let (mut it, job) = half_done(NEWEST, 0);
     it.apply_job(&in_groups(0, vec![step("export", &[])]));

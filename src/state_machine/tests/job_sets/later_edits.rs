@@ -27,6 +27,21 @@ fn a_file_does_not_resume_a_later_manual_suspension() {
     }
 }
 
+#[test]
+fn only_a_declared_suspension_removes_the_end_of_a_manual_one() {
+    for is_declared in [false, true] {
+        let mut it = Fixture::with_tracker();
+        let job = it.apply_job(&cron()).job.unwrap();
+        it.suspend_for(job, 10);
+        let mut file = definitions(&[&JobSpec { priority: 7, ..cron() }]);
+        file.jobs[0].extension.suspended = is_declared;
+        assert!(only_result(it.run(Command::ApplyJobs(file))).suspended);
+        it.wait(10);
+        assert_eq!(it.is_suspended(job), is_declared);
+        assert!(!it.apply_job(&cron()).suspended);
+    }
+}
+
 fn times(count: u64) -> JobSpec {
     let repeat = RepeatSchedule { interval: Millis::new(MINUTE_MS), count: Some(count), first: None };
     JobSpec { schedule: Schedule::Repeat(repeat), ..real_time() }

@@ -37,7 +37,7 @@ impl Model {
             self.coverage("dispatch to a drained TaskTracker");
             return Reply::Rejected(Rejection::Draining(session));
         }
-        if self.paused.contains(&group) {
+        if self.pauses.covers(&group) {
             self.coverage("dispatch in a paused group");
             return Reply::Rejected(Rejection::Paused(group));
         }

@@ -12,7 +12,7 @@ impl Model {
     pub(super) fn apply_operation(
         &mut self,
         operation: &JobOperation,
-        apply: fn(&mut Model, JobId) -> Reply,
+        apply: impl FnOnce(&mut Model, JobId) -> Reply,
     ) -> Reply {
         let Some(id) = self.find_job(&operation.job) else {
             return Reply::Operation(OperationReply::NotFound);
@@ -96,7 +96,11 @@ impl Model {
         if let Some(reply) = self.finished_or_cancelled_reply(id) {
             return reply;
         }
-        let now = self.now;
+        self.lift_suspension(id, self.now)
+    }
+
+    /// Skips the occurrences up to and including `last_missed`.
+    pub(super) fn lift_suspension(&mut self, id: JobId, last_missed: Timestamp) -> Reply {
         let job = self.jobs.get_mut(&id).expect("the job was looked up above");
         if !std::mem::replace(&mut job.suspended, false) {
             return Reply::Operation(OperationReply::NotSuspended(id));
@@ -116,12 +120,12 @@ impl Model {
         let job = self.jobs.get_mut(&id).expect("the job was looked up above");
         if let Some(recurrence) = &mut job.recurrence {
             match &recurrence.next {
-                Upcoming::Planned { ended: false, .. } => recurrence.resumed = Some(now),
+                Upcoming::Planned { ended: false, .. } => recurrence.resumed = Some(last_missed),
                 Upcoming::Planned { ended: true, .. }
                 | Upcoming::Interval { .. }
                 | Upcoming::Stopped { .. } => {}
             }
-            while let Some(occurrence) = self.take_interval_occurrence(id, now) {
+            while let Some(occurrence) = self.take_interval_occurrence(id, last_missed) {
                 self.skip(id, occurrence, occurrence, 1, SkipReason::Suspended);
             }
         }

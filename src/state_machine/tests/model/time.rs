@@ -20,6 +20,7 @@ impl Model {
             while self.settle_next(id) {}
             self.end_job_if_done(id);
         }
+        self.lift_ended_pauses();
     }
 
     /// Skips the ready runs whose start deadline has passed.

@@ -87,7 +87,7 @@ impl Model {
             return Reply::Rejected(Rejection::UnknownGroup(group.clone()));
         }
         self.counts.remove(group);
-        self.paused.remove(group);
+        self.pauses.delete_group(group);
         self.trackers.retain(|(of, _), _| of != group);
         self.groups.remove(group);
         self.coverage("group deleted");

@@ -7,10 +7,13 @@ use std::ops::Bound;
 
 use raftsman_domain::{JobId, SessionId};
 
+use crate::schema::pause::ClusterPause;
 use crate::schema::row::{ActiveState, FeedbackState, NodeEvent, Recurrence, Row};
 use crate::tests::alarm_model;
+use crate::tests::model::pauses::Pauses;
 use crate::tests::model::{Model, State, Upcoming};
 use crate::{Key, StateMachine};
+use raftsman_domain::Timestamp;
 
 /// Returns the lines that occur in only one of the two texts.
 pub(super) fn differing_lines(machine: &str, model: &str) -> String {
@@ -82,7 +85,7 @@ pub(super) fn view_of_model(model: &Model) -> String {
     for (at, (group, identity), session, connected) in &model.events {
         writeln!(text, "event {at} {group}/{identity} {session} connected {connected}").unwrap();
     }
-    text + &format!("paused {:?}\n", model.paused) + &model.alarms.view()
+    text + &format!("{:?}\n", model.pauses) + &model.alarms.view()
 }
 
 /// Formats the state machine's rows like [`view_of_model`].
@@ -90,7 +93,7 @@ pub(super) fn view_of_machine(machine: &StateMachine) -> String {
     let mut jobs = BTreeMap::<JobId, (String, String, BTreeMap<u64, String>)>::new();
     let mut active = Vec::new();
     let (mut trackers, mut feedback) = (String::new(), String::new());
-    let mut paused = BTreeSet::new();
+    let mut pauses = Pauses::default();
     for (key, row) in rows(machine) {
         match (key, row) {
             (Key::Job(id), Row::Job(row)) => {
@@ -165,7 +168,15 @@ pub(super) fn view_of_machine(machine: &StateMachine) -> String {
                 writeln!(trackers, "event {} {group}/{} {session} connected {connected}", it.at, it.identity)
                     .unwrap();
             }
-            (Key::Paused(group), Row::Paused(_)) => drop(paused.insert(group)),
+            (Key::Paused(group), Row::Paused(it)) => {
+                _ = pauses.groups.insert(group, it.until().unwrap_or(Timestamp::MAX))
+            }
+            (Key::ClusterPause(ClusterPause::Groups), Row::Paused(it)) => {
+                pauses.all = Some((it.until().unwrap_or(Timestamp::MAX), it.extension.resumed_groups));
+            }
+            (Key::Suspension(job), Row::Paused(it)) => {
+                pauses.jobs.extend(it.until().map(|until| (job, until)))
+            }
             _ => {}
         }
     }
@@ -176,5 +187,5 @@ pub(super) fn view_of_machine(machine: &StateMachine) -> String {
         text += &recurrence;
         runs.iter().for_each(|(number, run)| writeln!(text, "  {number} {run}").unwrap());
     }
-    text + &trackers + &feedback + &format!("paused {paused:?}\n") + &alarm_model::view_of(machine)
+    text + &trackers + &feedback + &format!("{pauses:?}\n") + &alarm_model::view_of(machine)
 }

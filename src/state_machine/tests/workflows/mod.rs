@@ -132,7 +132,7 @@ impl Fixture {
     }
 
     /// The job of the first child of the step at this position.
-    fn first_child(&self, run: RunId, position: usize) -> JobId {
+    pub(super) fn first_child(&self, run: RunId, position: usize) -> JobId {
         let slot = self.progress(run).steps[position].slot;
         self.machine.tables().child(self.workflow_id(run), slot, 0).unwrap().unwrap().job
     }

@@ -68,6 +68,7 @@ impl Guard {
             }
             (
                 Command::Suspend(_)
+                | Command::SuspendWith(_)
                 | Command::Resume(_)
                 | Command::Dismiss(_)
                 | Command::PruneJobs(_)

@@ -17,7 +17,8 @@ use crate::schema::command::{
 };
 use crate::schema::command_table::CommandKind as Kind;
 use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
-use crate::schema::level::CHECKPOINTS;
+use crate::schema::level::{CHECKPOINTS, Rule};
+use crate::schema::pause::SuspendWith;
 use crate::schema::schedule_set::{ChangeScheduleSet, MembershipChange, ScheduleRef};
 use crate::schema::workflow::{RetrySteps, StepChoices};
 use crate::tests::helpers::{cancel, operation, terminate};
@@ -104,6 +105,16 @@ impl World {
             Kind::StopWorkflow => Command::StopWorkflow(Terminate { request, run, reason }),
             Kind::Terminate => terminate(run),
             Kind::Cancel => cancel(job),
+            Kind::Suspend
+                if uses_checkpoints
+                    && Rule::PausesCanEnd.applies_at(self.fixture.machine.feature_level()) =>
+            {
+                Command::SuspendWith(Box::new(SuspendWith {
+                    operation: operation(job),
+                    by: "ann".into(),
+                    until: None,
+                }))
+            }
             Kind::Suspend => Command::Suspend(operation(job)),
             Kind::Resume => Command::Resume(operation(job)),
             Kind::Trigger => Command::Trigger(operation(job)),

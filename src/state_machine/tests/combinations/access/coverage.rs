@@ -23,14 +23,15 @@ classify_commands! {
     token:
         Submit Cancel Terminate Retry Suspend Resume Trigger Delete Update Dismiss ApplyJobs PruneJobs
         TriggerWith RetrySteps StopWorkflow;
-    variants: ChangeScheduleSet Signal RetryFromStart;
+    variants: ChangeScheduleSet Signal RetryFromStart SuspendWith;
     // These change no job, or come from operators, TaskTrackers or the leader.
     others:
         ClientOpen TrackerOnline TrackerOffline Dispatch Return Complete Reclaim Plan Tick BizLog Expire
         SetLimits AckFeedback FeedbackFailed FeedbackRetry FeedbackDrop DeleteGroup Stats PauseQueue
         ResumeQueue Drain Undrain SetSlots SetAlarms AlarmsNotified SilenceAlarm RaiseLevel Deduplicated
         SetToken Audited Note Purge Guarded DispatchOnly SetTarget SetJobAlarms Emit TrackerOnlineWith
-        ChangeGate SetCalendar TrackerStopping Conditional Checkpoint Overtake CancelWaiting InBulk CancelJobs;
+        ChangeGate SetCalendar TrackerStopping Conditional Checkpoint Overtake CancelWaiting InBulk CancelJobs
+        PauseQueueUntil PauseCluster ResumeCluster;
 }
 
 const _: fn(DefinitionExtension) =
