@@ -65,7 +65,7 @@ export const Causes = ({ causes, runId }) =>
 /** Rewords the two wait reasons that name a command. @param {string} sentence */
 export const withoutCommand = (sentence) =>
   sentence
-    .replace(/until `raftsman job resume \S+`/, 'until it is resumed')
+    .replace(/(until |or )`raftsman job resume \S+`/, (_, word) => `${word === 'or ' ? word : ''}until it is resumed`)
     .replace(/; start a run with `raftsman job trigger \S+`/, '')
 
 /**

@@ -14,6 +14,9 @@ const UNFOLDED_MAX = 4
 const actions = () => import('./pause-actions.js')
 const ActionButton = lazy(async () => (await import('./job-actions.js')).ActionButton)
 
+/** The page's clock can lag, but a pause has never begun in the future. @param {string} at */
+const ago = (at) => relativeTime(Math.min(Date.parse(at), now.value), now.value)
+
 /** Says when a pause ends. @param {Partial<Api<'Hold'>>} hold */
 export const pauseEndText = ({ until_time }) =>
   until_time
@@ -22,7 +25,7 @@ export const pauseEndText = ({ until_time }) =>
 
 /** Says who has paused something, when and why. @param {Partial<Api<'Hold'>>} hold */
 const originText = ({ by, reason, since_time }) =>
-  [reason, by && t('pause.by', { by }), since_time && t('pause.since', { time: dateTime(since_time) })]
+  [reason, by && t('pause.by', { by }), since_time && t('pause.since', { time: ago(since_time) })]
     .filter(Boolean)
     .join(' · ')
 

@@ -111,7 +111,7 @@ function RunFailure({ job, run, retries, child, advice, hasRecovered }) {
     }
     ${status && html`<p>${t('run.status')} <b>${status}</b></p>`}
     <${Failure} key=${failed.attempts?.length} failure=${failed} runId=${!failed.has_steps && failed.run_id} />
-    ${!handled && html`<${AdviceText} advice=${advice} />`}
+    ${!handled && (isUnknown || !hasRecovered) && html`<${AdviceText} advice=${advice} />`}
     ${handled?.retryId && html`<p class="links"><a href=${runUrl(handled.retryId)}>${t('explain.related', { id: handled.retryId })}</a></p>`}
   </div></div>`
 }

@@ -25,7 +25,7 @@ export function waitReason({ why_waiting = '', waiting = {}, spec, run }) {
   if (run?.parked && run.state === 'WAITING' && waiting.reason !== 'SUSPENDED') return parkedText(run.parked)
   if (spec.on_demand && waiting.reason === 'NOT_DUE' && !waiting.until_time) return t('on.demand.hint')
   const [since, until] = [waiting.since_time, waiting.until_time].map((at) => at && dateTime(at))
-  const pause = [since, waiting.by, waiting.comment].filter(Boolean).join('，')
+  const pause = [since, waiting.by, waiting.comment, until && `${t('until')} ${until}`].filter(Boolean).join('，')
   const values = {
     group: spec.node_group,
     kind: spec.kind,

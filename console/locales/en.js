@@ -1076,7 +1076,7 @@ export default {
   'pause.until': 'until {time} ({relative})',
   'pause.endless': 'with no end',
   'pause.by': 'by {by}',
-  'pause.since': 'since {time}',
+  'pause.since': 'began {time}',
   'pause.extend': 'Extend',
   'pause.unchanged': 'Nothing has changed, because a pause can only be lengthened. To shorten it, resume first.',
   'pause.group.paused': 'Node group {name} is paused',

@@ -7,7 +7,7 @@ export default {
   'wait.RETRY': '将于 {until} 重试',
   'wait.NEXT_INSTANT': '下次触发时间为 {until}',
   'wait.PLANNING': '正在计算后续触发时间',
-  'wait.SUSPENDED': '任务已暂停，恢复后继续调度',
+  'wait.SUSPENDED': '任务已暂停，恢复后继续调度（{pause}）',
   'wait.GROUP_PAUSED': '节点组 {group} 已暂停（{pause}）',
   'wait.NO_TASKTRACKER': '节点组 {group} 没有在线的 TaskTracker',
   'wait.KIND_NOT_TAKEN': '节点组 {group} 中没有支持类别 {kind} 的 TaskTracker',

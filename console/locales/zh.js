@@ -1078,7 +1078,7 @@ export default {
   'pause.until': '至 {time}（{relative}）',
   'pause.endless': '无结束时间',
   'pause.by': '操作人 {by}',
-  'pause.since': '始于 {time}',
+  'pause.since': '{time}开始',
   'pause.extend': '延长',
   'pause.unchanged': '暂停只能延长，因此未作更改。如需缩短，请先恢复。',
   'pause.group.paused': '节点组 {name} 已暂停',

@@ -127,7 +127,7 @@ function problemRow(problem, { isCountCut, hasRecovered }) {
     cause: html`<${ProblemBadge} problem=${problem} />
       ${isFailure(problem) && step && html` <span class="muted">${t('step.named', { name: step })}</span>`}
       ${isFailure(problem) ? html`<${ErrorLine} failure=${problem} />` : sentence(problemText(problem))}
-      ${isGroup && html`<${Examples} problem=${problem} />`}`,
+      ${isGroup && !hasRecovered && html`<${Examples} problem=${problem} />`}`,
     time:
       isGroup && first_time
         ? html`<p>${t('failure.last')} <${Time} at=${problem.last_time} /></p>
@@ -181,7 +181,7 @@ export default function Overview() {
       <a href=${`/schedules${queryString({ group: queryParam('group'), failed })}`}>${t('schedules.failed')}</a>
       <span class="muted">·</span>
       <a href=${`/schedules${queryString({ group: queryParam('group'), health: 'slower' })}`}>${t('schedules.slower')}</a>
-      <${Button} needs="OPERATE" clusterWide=${true} onClick=${pauseAll}>${t('pause.all')}<//>
+      ${!pauses.data?.all_groups && html`<${Button} needs="OPERATE" clusterWide=${true} onClick=${pauseAll}>${t('pause.all')}<//>`}
     <//>
     ${!isRestricted() && html`<${OptionalGroupFilter} />`}
     ${pauses.error && !problems.error && html`<div class="banner warn"><b>${t('pauses.not.loaded')}</b><${LoadError} error=${pauses.error} /></div>`}
