@@ -70,24 +70,30 @@ export function relativeTime(at, now) {
 /** The number of the day in the chosen time zone, counted from 1970. @param {number} at */
 const calendarDay = (at) => Math.floor((at + offsetMs(at)) / DAY_MS)
 
+/** Creating a format takes far longer than using it, and the timeline formats thousands of times. @type {Map<string, Intl.DateTimeFormat>} */
+const timeFormats = new Map()
+
+/** @param {string | number} at @param {Intl.DateTimeFormatOptions} options */
+function formatTime(at, options) {
+  const key = `${language()} ${Object.values(options)}`
+  const format = timeFormats.get(key) ?? new Intl.DateTimeFormat(language(), { hourCycle: 'h23', ...options })
+  timeFormats.set(key, format)
+  const date = new Date(at)
+  return Number.isNaN(date.getTime()) ? String(date) : format.format(date)
+}
+
 /** @param {string | number} at */
 export const timeOfDay = (at, seconds = true) =>
-  new Date(at).toLocaleTimeString(language(), {
+  formatTime(at, {
     hour: '2-digit',
     minute: '2-digit',
     second: seconds ? '2-digit' : undefined,
-    hourCycle: 'h23',
-    timeZone: shownZone().name,
+    timeZone: zone.value.name,
   })
 
 /** @param {string | number} at */
-export const dateTime = (at, timeZone = shownZone().name) =>
-  new Date(at).toLocaleString(language(), {
-    dateStyle: 'medium',
-    timeStyle: 'medium',
-    hourCycle: 'h23',
-    timeZone,
-  })
+export const dateTime = (at, timeZone = zone.value.name) =>
+  formatTime(at, { dateStyle: 'medium', timeStyle: 'medium', timeZone })
 
 /** @param {number} at */
 export const dateOnly = (at) => new Date(at).toLocaleDateString(language(), { timeZone: shownZone().name })

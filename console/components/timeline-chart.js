@@ -1,10 +1,10 @@
 // Draws the timeline: a legend, a time axis, and the schedules of each node group. The arrow keys move between the marks.
 import { signal } from '@preact/signals'
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { queryString } from '../app/api.js'
 import { html } from '../app/html.js'
 import { timeOfDay } from '../app/format.js'
-import { t } from '../app/i18n.js'
+import { language, t } from '../app/i18n.js'
 import { jobName } from './job-name.js'
 import { Schedule } from './schedule.js'
 import { jobUrl, LOOKS, marksOf, noteOffset, offsetOf, pauseMark, ticksOf } from './timeline-marks.js'
@@ -33,7 +33,7 @@ export function TimelineChart({ rows, range }) {
     return () => observer.disconnect()
   }, [])
   const scale = { ...range, width }
-  const groups = width ? groupsOf(rows, scale) : []
+  const groups = useMemo(() => (width ? groupsOf(rows, scale) : []), [rows, width, language()])
   const ticks = width ? ticksOf(scale) : []
   const looks = new Set(
     groups.flatMap(({ pause, members }) => [

@@ -230,7 +230,8 @@ function withReadableNotes(marks, scale) {
   }
   // An omission is the last of the notable marks, because it says least.
   const byRank = notable.toReversed().sort((a, b) => Number(a.look === 'omitted') - Number(b.look === 'omitted'))
-  for (const mark of [...byRank, ...ordinary])
+  const fitting = ordinary.filter((mark) => scale.width - noteOffset(mark, scale) >= NOTE_PX_MIN)
+  for (const mark of [...byRank, ...fitting])
     if (mark.note && !noted.some((other) => isClose(mark, other))) noted.push(mark)
   return marks.map((mark) => (noted.includes(mark) ? mark : { ...mark, note: undefined }))
 }

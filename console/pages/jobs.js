@@ -198,7 +198,7 @@ async function readHealth(rows, signal) {
  */
 const scheduleState = (schedule, groups) =>
   html`<span title=${healthReason(schedule, groups) || waitReason(schedule.job)}><${HealthBadge} schedule=${schedule} /></span>
-    ${isInProgress(schedule.job.run) && html` <${StateBadge} state=${schedule.job.run.state} />`}`
+    ${isInProgress(schedule.job.run) && html`<p><${StateBadge} state=${schedule.job.run.state} /></p>`}`
 
 /** Further typing aborts the request before it is sent. @param {AbortSignal} signal */
 async function debounce(signal) {

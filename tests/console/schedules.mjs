@@ -79,7 +79,8 @@ scenario('a schedule shows its run in progress, and why that run waits', async (
     await sees('Executing', rowOf(page, hanging.task))
     assert.equal(await page.getByText('No runs yet.').count(), 0)
     await click(rowOf(page, hanging.task).getByRole('link', { name: 'Executing' }))
-    await sees('still kneading', page.getByRole('region', { name: `Log of run ${run_id}` }))
+    await page.waitForURL(`**/jobs/${run_id.replace('/', '/runs/')}`)
+    await sees('still kneading', page.getByRole('log'))
   } finally {
     for (const { id } of [hanging, unserved]) await call('POST', `/v1/jobs/${id}/cancel`, {})
   }
