@@ -194,11 +194,11 @@ visit('the state filters agree with the labels, also for a selection', cluster, 
   const once = await submit(call, 'label', { payload: 'exit 1' })
   await call('POST', `/v1/jobs/${failing.id}/trigger`, {})
   for (const { id } of [failing, once]) await ended(call, id)
-  for (const [label, jobs] of [['Waiting', [idle]], ['Failed', [failing, once]]]) {
+  for (const [label, word, jobs] of [['Waiting or healthy', 'Healthy', [idle]], ['Failed', 'Failed', [failing, once]]]) {
     await page.goto('/jobs?task=label-')
     await page.getByRole('combobox', { name: /^State/ }).selectOption({ label })
     await until(`${label} lists its jobs`, async () => (await namesOf(page)).join() === jobs.map(({ task }) => task).sort().join())
-    assert.deepEqual(await page.locator('tbody .state').allInnerTexts(), jobs.map(() => label))
+    assert.deepEqual(await page.locator('tbody .state').allInnerTexts(), jobs.map(() => word))
   }
   await page.goto('/jobs?task=label-&state=FAILED,DEAD&rows=1')
   await page.getByLabel('Select all on this page').check()
