@@ -122,7 +122,7 @@ function Track({ marks, scale }) {
     .sort((a, b) => a.left - b.left)
   return html`<div class="timeline-track">
     ${marks
-      .map(({ key, look, from, to, url, lines, due, expectedEnd = 0, count = 1 }) => [
+      .flatMap(({ key, look, from, to, url, lines, due, expectedEnd = 0, count = 1 }) => [
         due && html`<i key=${`${key} wait`} class="delay" style=${extent(due, from, scale)}></i>`,
         expectedEnd > to &&
           html`<i key=${`${key} rest`} class="mark as-planned" style=${extent(from, expectedEnd, scale)}></i>`,
@@ -135,7 +135,6 @@ function Track({ marks, scale }) {
         aria-label=${lines.join('\n')}>
       </a>`,
       ])
-      .flat()
       .filter(Boolean)}
     ${noted.map(({ look, left, note = '' }, index) => {
       const room = (noted[index + 1]?.left ?? scale.width) - left

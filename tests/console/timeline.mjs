@@ -88,6 +88,15 @@ visit('a run that is still executing is marked as slow in the timeline and in Sc
   }
 })
 
+visit('a row that omits earlier runs says so, and keeps its failure', cluster, async ({ page, sees }, { call }) => {
+  const { id, task } = await submit(call, 'crowded', DISTANT)
+  for (const payload of ['exit 3', 'true', 'true', 'true']) await runOnce(call, id, payload)
+  await page.route('**/v1/timeline?*', (route) => route.continue({ url: route.request().url().replace(/runs_max=\d+/, 'runs_max=2') }))
+  await page.goto(`/timeline?search=${task}`)
+  await sees('Earlier runs are not drawn', rowOf(page, task))
+  assert.equal(await marksOf(rowOf(page, task), 'failed').count(), 1)
+})
+
 visit('pauses appear with their ends, also on a phone and in Chinese', cluster, async ({ page, sees }, { call }) => {
   const [held, suspended] = [await submit(call, 'shelf', { ...every('3h'), node_group: 'cellar' }), await submit(call, 'shelf', every('3h'))]
   const end = { after: '2h' }
