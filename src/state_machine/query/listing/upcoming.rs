@@ -12,8 +12,9 @@ use raftsman_domain::{JobId, Position, RunId, Scope, Timestamp};
 use super::cursor::{ParseCursorError, parse_field};
 use super::filter::JobFilter;
 use crate::index::active::Waiter;
+use crate::query::lookup::{RunState, RunView};
 use crate::schema::key::Key;
-use crate::schema::row::{ActiveRun, JobRow, PeriodicRow, Row};
+use crate::schema::row::{ActiveRun, ActiveState, JobRow, PeriodicRow, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 use crate::tables::state::Tables;
@@ -24,6 +25,8 @@ pub const BATCH_JOBS_MAX: usize = 10_000;
 const ENTRIES_EXAMINED_MAX: usize = 20_000;
 /// The number of runs in one capture. A page may have to read the rows of each.
 const RUNS_CAPTURED_MAX: usize = 2_000;
+/// The number of ends of suspensions in one capture. The protocol documents it.
+const SUSPENSIONS_MAX: usize = 10_000;
 
 /// A place in the order in which runs become due: the due time, the priority, and the run or occurrence.
 pub type DueOrder = (Timestamp, i32, Waiter);
@@ -58,6 +61,9 @@ pub struct WaitingRuns {
     pub runs: Vec<DueOrder>,
     /// The last entry that was examined, if the capture stopped at one of its limits.
     pub stopped_at: Option<DueOrder>,
+    /// The first jobs whose suspension ends early enough. Their runs are not waiting yet.
+    pub suspension_ends: Vec<(Timestamp, JobId)>,
+    pub omits_suspensions: bool,
 }
 
 /// A run that waits for its first execution.
@@ -87,17 +93,24 @@ impl JobSelection {
 impl Tables {
     /// Captures the waiting runs that follow `after` and are due before `end`.
     pub fn waiting_runs(&self, after: DueOrder, end: Timestamp) -> WaitingRuns {
-        let mut runs = Vec::new();
+        let mut ends = self.indexes().pauses().suspension_ends().take_while(|(resumed, _)| *resumed < end);
+        let suspension_ends = ends.by_ref().take(SUSPENSIONS_MAX).collect();
+        let mut captured = WaitingRuns {
+            suspension_ends,
+            omits_suspensions: ends.next().is_some(),
+            ..WaitingRuns::default()
+        };
         let entries = self.indexes().waiting_after(Some(after)).take_while(|(due, _, _)| *due < end);
         for (count, entry) in (1..).zip(entries) {
             if matches!(entry.2, Waiter::Run(_)) {
-                runs.push(entry);
+                captured.runs.push(entry);
             }
-            if count >= ENTRIES_EXAMINED_MAX || runs.len() >= RUNS_CAPTURED_MAX {
-                return WaitingRuns { runs, stopped_at: Some(entry) };
+            if count >= ENTRIES_EXAMINED_MAX || captured.runs.len() >= RUNS_CAPTURED_MAX {
+                captured.stopped_at = Some(entry);
+                break;
             }
         }
-        WaitingRuns { runs, stopped_at: None }
+        captured
     }
 }
 
@@ -138,6 +151,20 @@ impl Rows<'_> {
             }
         }
         Ok(batch)
+    }
+
+    /// Returns the place that the suspended run of a one-shot job will have if the job is resumed at `resumed`. A run that
+    /// has missed its start deadline by then has none.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn place_after_resume(&self, job: JobId, resumed: Timestamp) -> Result<Option<DueOrder>, BaseError> {
+        let Some(RunView { id, state: RunState::Active(run) }) = self.first_active_run(job)? else {
+            return Ok(None);
+        };
+        let ActiveState::Suspended { until } = run.state else { return Ok(None) };
+        let due = resumed.max(until.unwrap_or_default());
+        Ok((!run.periodic && !run.is_too_late(due)).then_some((due, run.priority, Waiter::Run(id))))
     }
 
     /// Returns a run of a selected job if it waits only for its due time, and not for a retry, a signal or another run.

@@ -121,7 +121,15 @@ impl Listing {
             }
             Ok(())
         })?;
-        for place in &waiting.runs {
+        let mut places = waiting.runs.clone();
+        for (resumed, job) in &waiting.suspension_ends {
+            places.extend(
+                rows.place_after_resume(*job, *resumed)?
+                    .filter(|place| *place > self.after && place.0 < self.window.to),
+            );
+        }
+        page.suspended_jobs_omitted = waiting.omits_suspensions;
+        for place in &places {
             if let Waiter::Run(run) = place.2 {
                 queue.insert(*place, Source::Run(run));
             }

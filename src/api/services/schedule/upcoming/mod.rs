@@ -15,7 +15,7 @@ use raftsman_jobtracker::dispatch::cron_planner::UnplannedJob;
 use raftsman_jobtracker::dispatch::forecast::{Conditions, CurrentRun, Forecast, Occurrence};
 use raftsman_protocol::{pb, read_timestamp, timestamp};
 use raftsman_state_machine::query::listing::upcoming::{JobSelection, StoredSchedule};
-use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, FinalState, JobRow};
+use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, FinalState, Hold, JobRow};
 use raftsman_state_machine::schema::run_summary::RunSummaryRow;
 use raftsman_state_machine::{BaseError, JobFilter, Rows, RunState};
 use tonic::Status;
@@ -82,24 +82,22 @@ struct Pause {
     of_all_groups: bool,
 }
 
+impl Pause {
+    fn of(hold: Hold) -> Pause {
+        let until = hold.until().unwrap_or(Timestamp::MAX);
+        Pause { since: hold.since, until, by: hold.by, reason: hold.reason, of_all_groups: false }
+    }
+}
+
 fn group_pause(rows: &Rows<'_>, group: &NodeGroup) -> Result<Option<Pause>, BaseError> {
-    Ok(rows.paused(group)?.map(|hold| Pause {
-        since: hold.since,
-        until: Timestamp::MAX,
-        by: hold.by,
-        reason: hold.reason,
-        of_all_groups: false,
-    }))
+    Ok(rows
+        .group_pause(group)?
+        .map(|pause| Pause { of_all_groups: pause.is_of_all_groups, ..Pause::of(pause.hold) }))
 }
 
 fn suspension(rows: &Rows<'_>, id: JobId, job: &JobRow) -> Result<Option<Pause>, BaseError> {
     let Some(since) = job.suspended_since() else { return Ok(None) };
-    let operation = rows.last_operation(
-        raftsman_domain::RunId::of_whole(id),
-        raftsman_state_machine::schema::row::LoggedOperation::Suspended,
-    )?;
-    let reason = operation.map(|(_, requester)| requester.reason).unwrap_or_default();
-    Ok(Some(Pause { since, until: Timestamp::MAX, by: String::new(), reason, of_all_groups: false }))
+    Ok(Some(Pause::of(rows.suspension(id)?.unwrap_or_else(|| Hold::new(since, "", "", None)))))
 }
 
 /// Reads what the future of a schedule depends on.
