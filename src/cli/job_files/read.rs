@@ -241,7 +241,7 @@ impl Reader<'_> {
             }
             if self.problems.len() < ERRORS_MAX {
                 let expansion = Expansion::new(job, short_defaults.as_ref(), SecretSource::Job);
-                self.budget.charge_bytes(expansion.inherited_bytes, job.at)?;
+                self.budget.charge_bytes(expansion.added_bytes, job.at)?;
                 self.job(path, set.clone(), expansion);
             }
         }

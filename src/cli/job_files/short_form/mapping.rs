@@ -18,6 +18,11 @@ impl Mapping {
         Node::new(self.at, Content::Map(self.entries.into()))
     }
 
+    /// The size of the entries, as in [`Node::bytes`].
+    pub(super) fn bytes(&self) -> usize {
+        self.entries.iter().map(|entry| entry.key.len() + entry.value.bytes).sum()
+    }
+
     pub(super) fn get(&self, key: &str) -> Option<&Entry> {
         self.entries.iter().find(|entry| &*entry.key == key)
     }

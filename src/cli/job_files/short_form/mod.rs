@@ -23,6 +23,9 @@ use mapping::{Mapping, text_node};
 pub(super) use shorten::shortened;
 pub(super) use warnings::literal_references;
 
+/// More than the fixed lines of any compiled payload, which the limit on expansion does not count.
+const BOILERPLATE_BYTES: usize = 1024;
+
 /// The `defaults` of a document.
 #[derive(Debug)]
 pub(super) struct Defaults<'a> {
@@ -54,8 +57,8 @@ pub(super) struct Expansion<'a> {
     pub(super) node: Node,
     pub(super) problems: Vec<Problem>,
     pub(super) warnings: Vec<Problem>,
-    /// The size that the settings of workflows have added to their steps.
-    pub(super) inherited_bytes: usize,
+    /// The size that quoting and the settings of workflows have added to the job and its steps.
+    pub(super) added_bytes: usize,
     /// The job and then its defaults, as they were written.
     written: Vec<&'a Node>,
 }
@@ -65,7 +68,7 @@ impl<'a> Expansion<'a> {
         let written = std::iter::once(job).chain(defaults.map(|defaults| defaults.written)).collect();
         let (mut problems, mut warnings) = (Vec::new(), literal_references(job));
         if job.entries().is_none() {
-            return Expansion { node: job.clone(), problems, warnings, inherited_bytes: 0, written };
+            return Expansion { node: job.clone(), problems, warnings, added_bytes: 0, written };
         }
         let own = words::expand(job, &JOB, "", &mut problems).into_node();
         let defaults = defaults.map(|defaults| &defaults.expanded);
@@ -82,18 +85,16 @@ impl<'a> Expansion<'a> {
             entries.unwrap_or_default().iter().map(|entry| entry.key.to_string()).collect::<Vec<_>>()
         });
         let scope = Scope { path: "", own: &own, defaults, inherited: None, secrets: secrets.as_deref() };
-        http::compile(&mut merged, &scope, &mut problems);
-        command::compile(&mut merged, &scope, &mut problems);
         let mut budget = Budget(EXPANSION_BYTES_MAX);
-        let expanded = expand_steps(&mut merged, &scope, &mut budget, &mut problems);
+        let expanded = compile(&mut merged, &scope, &mut budget, &mut problems);
         if let Err(problem) = expanded {
             problems.push(problem);
             // Steps in the short form would cause further errors.
             merged.take("steps");
             merged.set("kind", job.at, text_node(job.at, "invalid"));
         }
-        let inherited_bytes = EXPANSION_BYTES_MAX - budget.0;
-        Expansion { node: merged.into_node(), problems, warnings, inherited_bytes, written }
+        let added_bytes = EXPANSION_BYTES_MAX - budget.0;
+        Expansion { node: merged.into_node(), problems, warnings, added_bytes, written }
     }
 
     /// Returns a violation at its position, in the words that the file uses.
@@ -155,6 +156,24 @@ fn drop_default_retries(merged: &mut Mapping, own: &Node) {
     }
 }
 
+/// Replaces the request or command of a job or step with a payload, and does the same for its steps. Quoting can multiply
+/// the size of a text that many jobs share, such as a default `env`, so the growth is charged too.
+fn compile(
+    fields: &mut Mapping,
+    scope: &Scope<'_>,
+    budget: &mut Budget,
+    problems: &mut Vec<Problem>,
+) -> Result<(), Problem> {
+    http::compile(fields, scope, problems);
+    command::compile(fields, scope, problems);
+    let shared = scope.defaults.or(scope.inherited).map_or(0, |shared| shared.bytes);
+    budget.charge_bytes(
+        fields.bytes().saturating_sub(scope.own.bytes + shared + BOILERPLATE_BYTES),
+        scope.own.at,
+    )?;
+    expand_steps(fields, scope, budget, problems)
+}
+
 /// Adds the errors of single steps to `problems`, and returns one that concerns all of them.
 fn expand_steps(
     parent: &mut Mapping,
@@ -176,9 +195,7 @@ fn expand_steps(
         let selected = selected_secrets(step);
         let secrets = selected.as_deref().or(scope.secrets);
         let scope = Scope { path: &path, own: step, defaults: None, inherited, secrets };
-        http::compile(&mut fields, &scope, problems);
-        command::compile(&mut fields, &scope, problems);
-        expand_steps(&mut fields, &scope, budget, problems)?;
+        compile(&mut fields, &scope, budget, problems)?;
         Ok(fields.into_node())
     };
     let steps = steps.iter().enumerate().map(expand).collect::<Result<_, Problem>>()?;

@@ -71,6 +71,19 @@ fn settings_of_a_workflow_reach_its_commands_at_any_depth() {
 }
 
 #[test]
+fn quoting_of_a_default_env_counts_towards_the_limit_on_expansion() {
+    let read = |character: &str| {
+        let jobs: String = (0..10).map(|number| format!("{{name: j{number}, command: a}}, ")).collect();
+        let text = format!("defaults: {{env: {{A: \"{}\"}}}}\njobs: [{jobs}]", character.repeat(10_000));
+        let source = Source { path: "jobs.yaml".into(), bytes: text.into_bytes() };
+        let budget = super::super::tree::Budget(200_000);
+        super::super::read::read_sources(&[source], None, budget, &mut Default::default()).err()
+    };
+    assert_eq!(read("x"), None);
+    assert!(read("'").unwrap()[0].contains("expand to more than"));
+}
+
+#[test]
 fn settings_of_workflows_count_towards_the_limit_on_expansion() {
     let steps = "{name: b, kind: k}, ".repeat(100);
     let fields =
