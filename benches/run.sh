@@ -18,6 +18,7 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   stalls          the leader's longest stall during a large submit, and the CPU time of the Overview
   follow_log      the CPU time of following a log of 20,000 lines, against one of 2,000
   incident        the CPU time to cancel a flood of 500,000 jobs, and that of the Overview afterwards
+  list_memory     the command line's memory for lists and exports of 100,000 schedules, against 10,000
   scale           a million waiting jobs and cron jobs, and a large backlog
   sessions        10,000 TaskTrackers
   idle_workers    the log entries, CPU time and memory that 1,000 idle HTTP workers cost
@@ -72,7 +73,7 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | unfit_leader | dns_failover | cron_lateness | stalls | incident | follow_log | idle_workers | health | http_calls | sdk_peers | workflow_peers | checkpoints | celery_broker)
+    realistic | versions | unfit_leader | dns_failover | cron_lateness | stalls | list_memory | incident | follow_log | idle_workers | health | http_calls | sdk_peers | workflow_peers | checkpoints | celery_broker)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [ "${1:-}" != --help ] || exec "$script" --help

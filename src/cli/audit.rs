@@ -8,6 +8,7 @@ use raftsman_protocol::pb::audit_service_client::AuditServiceClient;
 use super::GlobalOptions;
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, JsonObject};
+use super::common::output::row_spool::RowSpool;
 use super::common::output::{Column, Format, Row, Shape, column, wide};
 use super::common::pagination::{Limit, page_size, wants_more};
 use super::common::time_args::{TimeBound, time_range};
@@ -101,15 +102,15 @@ impl List {
             page_size: page_size(wanted, 0),
             ..Default::default()
         };
-        let (mut rows, mut printed) = (Vec::new(), 0);
+        let (mut rows, mut printed) = (RowSpool::new(output, &COLUMNS, &limit), 0);
         loop {
             let call = async |via, request| service(via).list_audit(request).await;
             let page = client.read(request.clone(), call).await.map_err(Failure::from)?;
-            rows.extend(page.records.iter().map(row));
             if is_export {
-                output.print(Shape::Many, &COLUMNS, &rows)?;
-                printed += rows.len();
-                rows.clear();
+                output.print(Shape::Many, &COLUMNS, &Vec::from_iter(page.records.iter().map(row)))?;
+                printed += page.records.len();
+            } else {
+                page.records.iter().try_for_each(|record| rows.push(&row(record)))?;
             }
             let have = printed + rows.len();
             if !wants_more(wanted, have, &page.next_page_token) {
@@ -118,8 +119,7 @@ impl List {
             request.page_size = page_size(wanted, have);
             request.page_token = page.next_page_token;
         }
-        limit.truncate(&mut rows);
-        if is_export { Ok(()) } else { Ok(output.print(Shape::Many, &COLUMNS, &rows)?) }
+        Ok(rows.print()?)
     }
 }
 

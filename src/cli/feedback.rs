@@ -16,7 +16,9 @@ use super::GlobalOptions;
 use super::common::connect::{clients, new_idempotency};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, JsonObject, Record, enum_name};
+use super::common::output::row_spool::RowSpool;
 use super::common::output::{Column, Row, Shape, column, wide};
+use super::common::pagination::Limit;
 use super::interruptible;
 
 /// The maximum page size that the cluster allows.
@@ -190,13 +192,13 @@ async fn list(global: &GlobalOptions, node_group: String, state: Option<State>) 
         page_size: PAGE_SIZE,
         ..Default::default()
     };
-    let mut rows = Vec::new();
+    let mut rows = RowSpool::new(global.output(), &COLUMNS, &Limit::default().or_all());
     loop {
         let call = async |via, request| clients(via).list_feedback(request).await;
         let page = client.read(request.clone(), call).await.map_err(Failure::from)?;
-        rows.extend(page.feedback.iter().map(row));
+        page.feedback.iter().try_for_each(|stored| rows.push(&row(stored)))?;
         if page.next_page_token.is_empty() {
-            return Ok(global.output().print(Shape::Many, &COLUMNS, &rows)?);
+            return Ok(rows.print()?);
         }
         request.page_token = page.next_page_token;
     }

@@ -8,6 +8,7 @@ use super::GlobalOptions;
 use super::common::connect::{monitor, nodes};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, JsonObject};
+use super::common::output::row_spool::RowSpool;
 use super::common::output::{Column, Format, Row, Shape, column, labels_text, wide};
 use super::common::pagination::{Limit, page_size, wants_more};
 use super::common::time_args::{TimeBound, time_range};
@@ -126,19 +127,18 @@ impl History {
             page_size: page_size(limit, 0),
             ..Default::default()
         };
-        let mut rows = Vec::new();
+        let mut rows = RowSpool::new(global.output(), &HISTORY_COLUMNS, &self.limit);
         loop {
             let call = async |via, request| nodes(via).list_node_events(request).await;
             let page = client.read(request.clone(), call).await.map_err(Failure::from)?;
-            rows.extend(page.events.iter().map(event_row));
+            page.events.iter().try_for_each(|event| rows.push(&event_row(event)))?;
             if !wants_more(limit, rows.len(), &page.next_page_token) {
                 break;
             }
             request.page_size = page_size(limit, rows.len());
             request.page_token = page.next_page_token;
         }
-        self.limit.truncate(&mut rows);
-        Ok(global.output().print(Shape::Many, &HISTORY_COLUMNS, &rows)?)
+        Ok(rows.print()?)
     }
 }
 

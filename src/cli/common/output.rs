@@ -1,6 +1,10 @@
 //! Prints rows to stdout as a table, as JSON or as ids. The format does not depend on whether stdout is a
 //! terminal.
 
+pub(crate) mod row_spool;
+pub(crate) mod spool;
+pub(crate) mod whole_file;
+
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
@@ -111,23 +115,40 @@ impl Output {
     }
 
     fn table<Json>(&self, shape: Shape, columns: &[Column], rows: &[Row<Json>]) -> String {
-        let is_shown = |at: &usize| columns[*at].only_in.is_none_or(|format| format == self.format);
-        let shown: Vec<usize> = (0..columns.len()).filter(is_shown).collect();
-        let mut table = Table::new();
-        table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
-        if self.headers {
-            table.set_header(shown.iter().map(|at| columns[*at].name));
-        }
-        for row in rows {
-            table.add_row(shown.iter().map(|at| match columns[*at].name {
-                "TASK_ID" if shape == Shape::Many && self.format == Format::Table && self.headers => {
-                    printable(&short_id(&row.cells[*at]))
-                }
-                _ => printable(&row.cells[*at]),
-            }));
-        }
-        table.lines().map(|line| format!("{}\n", line.trim())).filter(|line| line.len() > 1).collect()
+        let rows = rows.iter().map(|row| self.cells(shape, columns, row));
+        aligned_lines(&table_of(self.header(columns).into_iter().chain(rows))).collect()
     }
+
+    /// Returns the first row of a table, unless headers are turned off.
+    fn header(&self, columns: &[Column]) -> Option<Vec<String>> {
+        let shown = columns.iter().filter(|column| self.shows(column));
+        self.headers.then(|| shown.map(|column| column.name.to_owned()).collect())
+    }
+
+    /// Returns the cells that a table shows of a row.
+    fn cells<Json>(&self, shape: Shape, columns: &[Column], row: &Row<Json>) -> Vec<String> {
+        let shortens_ids = shape == Shape::Many && self.format == Format::Table && self.headers;
+        let text = |(column, cell): (&Column, &String)| match column.name {
+            "TASK_ID" if shortens_ids => printable(&short_id(cell)),
+            _ => printable(cell),
+        };
+        columns.iter().zip(&row.cells).filter(|(column, _)| self.shows(column)).map(text).collect()
+    }
+
+    fn shows(&self, column: &Column) -> bool {
+        column.only_in.is_none_or(|format| format == self.format)
+    }
+}
+
+fn table_of(rows: impl Iterator<Item = Vec<String>>) -> Table {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled).add_rows(rows);
+    table
+}
+
+/// Returns the lines of a table that are not blank, each with its line end.
+fn aligned_lines(table: &Table) -> impl Iterator<Item = String> {
+    table.lines().map(|line| format!("{}\n", line.trim())).filter(|line| line.len() > 1)
 }
 
 /// Replaces the middle of a long task id, because joined keys can differ at either end.

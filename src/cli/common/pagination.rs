@@ -30,13 +30,24 @@ impl Limit {
         if self.all { 0 } else { self.limit.unwrap_or(LIMIT_DEFAULT + 1) }
     }
 
-    /// Truncates `rows` to the default limit, and prints a notice if it removes any.
-    pub(crate) fn truncate<Json>(&self, rows: &mut Vec<Row<Json>>) {
-        if !self.all && self.limit.is_none() && rows.len() > LIMIT_DEFAULT {
-            rows.truncate(LIMIT_DEFAULT);
+    /// Whether the default limit leaves out some of this many rows.
+    pub(crate) fn cuts_off(&self, rows: usize) -> bool {
+        !self.all && self.limit.is_none() && rows > LIMIT_DEFAULT
+    }
+
+    pub(crate) fn notify_if_cut_off(&self, rows: usize) {
+        if self.cuts_off(rows) {
             print_stderr(format_args!(
                 "showing only {LIMIT_DEFAULT} rows; use --all or -n COUNT to see more"
             ));
+        }
+    }
+
+    /// Truncates `rows` to the default limit, and prints a notice if it removes any.
+    pub(crate) fn truncate<Json>(&self, rows: &mut Vec<Row<Json>>) {
+        self.notify_if_cut_off(rows.len());
+        if self.cuts_off(rows.len()) {
+            rows.truncate(LIMIT_DEFAULT);
         }
     }
 }

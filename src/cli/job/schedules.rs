@@ -8,7 +8,8 @@ use super::super::GlobalOptions;
 use super::super::common::connect::schedules;
 use super::super::common::failure::CommandResult;
 use super::super::common::json::{self, JsonObject};
-use super::super::common::output::{Column, Row, Shape, column, narrow, wide};
+use super::super::common::output::row_spool::RowSpool;
+use super::super::common::output::{Column, Row, column, narrow, wide};
 use super::super::common::pagination::{Limit, page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
 use super::details::{calendar_text, schedule_text, spread_text, window_text};
@@ -143,20 +144,19 @@ impl Schedules {
             order: pb::ScheduleOrder::from(self.sort).into(),
             ..Default::default()
         };
-        let mut rows = Vec::new();
+        let mut rows = RowSpool::new(global.output(), &COLUMNS, &self.limit);
         loop {
             request.page_size = page_size(limit, rows.len());
             let page = client
                 .read(request.clone(), async |via, request| schedules(via).list_schedules(request).await)
                 .await?;
-            rows.extend(page.schedules.iter().map(schedule_row));
+            page.schedules.iter().try_for_each(|schedule| rows.push(&schedule_row(schedule)))?;
             if !wants_more(limit, rows.len(), &page.next_page_token) {
                 break;
             }
             request.page_token = page.next_page_token;
         }
-        self.limit.truncate(&mut rows);
-        Ok(global.output().print(Shape::Many, &COLUMNS, &rows)?)
+        Ok(rows.print()?)
     }
 }
 

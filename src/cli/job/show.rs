@@ -1,13 +1,17 @@
 //! `raftsman job get`, `list` and `runs`.
 
+mod count_by;
+
 use clap::ValueEnum;
 use raftsman_client::{JobClient, JobRef};
 use raftsman_protocol::{Reason, pb};
 
+use self::count_by::{CountField, JobCounts};
 use super::super::GlobalOptions;
 use super::super::common::connect::{cluster, jobs};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{self, JsonObject};
+use super::super::common::output::row_spool::RowSpool;
 use super::super::common::output::{Column, Format, Row, Shape, column, print_stderr, wide, write_raw};
 use super::super::common::pagination::{Limit, page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
@@ -68,6 +72,7 @@ enum RawField {
 ///   raftsman job list -g trade --state ready --state executing
 ///   raftsman job list --input-contains 4711
 ///   raftsman job list --queue executing --tasktracker w3
+///   raftsman job list --state waiting --state ready --count-by kind,submitter
 ///   raftsman job list --queue dead --ended-since 1h --all -o id
 #[derive(Debug, clap::Args)]
 #[command(visible_alias = "ls", verbatim_doc_comment)]
@@ -80,6 +85,9 @@ pub(super) struct List {
     /// List newest first; the waiting and ready queues keep their order
     #[arg(long)]
     newest: bool,
+    /// Count all matching jobs by these fields, separated by commas, instead of listing them
+    #[arg(long, value_enum, ignore_case = true, value_name = "FIELDS", value_delimiter = ',')]
+    count_by: Vec<CountField>,
     #[command(flatten)]
     limit: Limit,
     /// Read from the contacted JobTracker, even without a leader; the data may be out of date
@@ -351,7 +359,10 @@ impl List {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         self.filter.require_support(&client).await?;
-        let (shown, limit) = (self.limit.clone(), self.limit.rows_to_request());
+        if !self.count_by.is_empty() {
+            return self.count(global, &client).await;
+        }
+        let (output, limit) = (global.output(), self.limit.rows_to_request());
         let rows_are_runs =
             self.filter.queue.is_some_and(Queue::contains_runs) || self.filter.selects_failures();
         // Only these formats show run counts, which can cost one request to the leader per job.
@@ -364,8 +375,9 @@ impl List {
         let has_search = self.filter.metadata.search.is_some() && self.filter.input_contains.is_none();
         let omits_schedules = !rows_are_runs
             && self.filter.states.iter().any(|state| matches!(state, State::Failed | State::Dead));
+        let columns: &[Column] = if rows_are_runs { &ENTRY_COLUMNS } else { &JOB_COLUMNS };
+        let mut rows = RowSpool::new(output, columns, &self.limit);
         let mut request = self.request(limit)?;
-        let mut rows = Vec::new();
         loop {
             let mut page = client.list_jobs(request.clone()).await?;
             let now = page.read.and_then(|read| read.time);
@@ -375,9 +387,9 @@ impl List {
             if needs_summaries {
                 details::fill_in_summaries(&client, &mut page.jobs, &request.node_group).await;
             }
-            rows.extend(
-                page.jobs.iter().map(|job| if rows_are_runs { entry_row(job, now) } else { job_row(job) }),
-            );
+            for job in &page.jobs {
+                rows.push(&if rows_are_runs { entry_row(job, now) } else { job_row(job) })?;
+            }
             if !wants_more(limit, rows.len(), &page.next_page_token) {
                 break;
             }
@@ -387,11 +399,9 @@ impl List {
         if let Some(group) = group.filter(|_| rows.is_empty()) {
             warn_if_unknown(&client, &group).await;
         }
-        shown.truncate(&mut rows);
-        let output = global.output();
-        let columns: &[Column] = if rows_are_runs { &ENTRY_COLUMNS } else { &JOB_COLUMNS };
-        output.print(Shape::Many, columns, &rows)?;
-        if has_search && rows.is_empty() && output.is_for_people() {
+        let is_empty = rows.is_empty();
+        rows.print()?;
+        if has_search && is_empty && output.is_for_people() {
             print_stderr(
                 "--search does not read commands, payloads or params; use --input-contains for those",
             );
@@ -403,6 +413,28 @@ impl List {
             ));
         }
         Ok(())
+    }
+
+    async fn count(self, global: &GlobalOptions, client: &JobClient) -> CommandResult {
+        let (mut counts, limit) = (JobCounts::by(self.count_by.clone()), self.limit.clone());
+        let group = self.filter.node_group.clone().filter(|_| !self.stale);
+        let mut request = self.request(0)?;
+        // Jobs that a flood submits meanwhile have higher ids, so this order ends however fast they arrive.
+        request.newest_first = true;
+        loop {
+            let page = client.list_jobs(request.clone()).await?;
+            page.jobs.iter().for_each(|job| counts.add(job));
+            if page.next_page_token.is_empty() {
+                break;
+            }
+            request.page_token = page.next_page_token;
+        }
+        if let Some(group) = group
+            && counts.is_empty()
+        {
+            warn_if_unknown(client, &group).await;
+        }
+        Ok(counts.print(global.output(), &limit)?)
     }
 
     fn request(self, limit: usize) -> Result<pb::ListJobsRequest, Failure> {
@@ -551,34 +583,38 @@ impl Runs {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let target = target!(list_runs_request, self.target.job_ref(&client).await?);
-        // The oldest run comes first, and the last ones are wanted.
+        // A limit selects the most recent runs. If they are to be shown oldest first, they are held until all are read.
         let limit = self.limit.rows_to_request();
-        let page_size = page_size(0, 0);
-        let mut request = pb::ListRunsRequest { target, page_size, ..Default::default() };
-        let mut runs = Vec::new();
-        let now = loop {
+        let newest_first = self.newest || limit > 0;
+        let mut request = pb::ListRunsRequest { target, newest_first, ..Default::default() };
+        let mut rows = RowSpool::new(global.output(), &RUN_COLUMNS, &self.limit);
+        let (mut held, mut zone) = (Vec::new(), None);
+        loop {
+            request.page_size = page_size(limit, rows.len() + held.len());
             let page = client.list_runs(request.clone()).await?;
-            runs.extend(page.runs);
-            if limit > 0 {
-                runs.drain(..runs.len().saturating_sub(limit));
+            let now = page.read.and_then(|read| read.time);
+            for run in &page.runs {
+                let zone = match &zone {
+                    Some(zone) => zone,
+                    None => &*zone.insert(zone_of(global, &client, &run.job_id).await),
+                };
+                let row = run_row(run, zone, now);
+                if newest_first == self.newest { rows.push(&row)? } else { held.push(row) }
             }
-            if page.next_page_token.is_empty() {
-                break page.read.and_then(|read| read.time);
+            if !wants_more(limit, rows.len() + held.len(), &page.next_page_token) {
+                break;
             }
             request.page_token = page.next_page_token;
-        };
-        let spec = match runs.first() {
-            Some(run) if matches!(global.output, Format::Table | Format::Wide) => {
-                details::find_job(&client, &run.job_id).await.and_then(|job| job.spec)
-            }
-            Some(_) | None => None,
-        };
-        let zone = JobZone::of(&spec.unwrap_or_default());
-        let mut rows: Vec<_> = runs.iter().rev().map(|run| run_row(run, &zone, now)).collect();
-        self.limit.truncate(&mut rows);
-        if !self.newest {
-            rows.reverse();
         }
-        Ok(global.output().print(Shape::Many, &RUN_COLUMNS, &rows)?)
+        self.limit.truncate(&mut held);
+        held.iter().rev().try_for_each(|row| rows.push(row))?;
+        Ok(rows.print()?)
     }
+}
+
+/// Looks up the time zone of a job, which only tables show.
+async fn zone_of(global: &GlobalOptions, client: &JobClient, job_id: &str) -> JobZone {
+    let is_table = matches!(global.output, Format::Table | Format::Wide);
+    let job = if is_table { details::find_job(client, job_id).await } else { None };
+    JobZone::of(&job.and_then(|job| job.spec).unwrap_or_default())
 }

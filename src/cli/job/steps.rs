@@ -8,6 +8,7 @@ use raftsman_protocol::pb;
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{self, JsonObject};
+use super::super::common::output::row_spool::RowSpool;
 use super::super::common::output::{
     Column, Format, Row, Shape, column, print_stderr, printable, wide, write_raw,
 };
@@ -111,19 +112,18 @@ impl Steps {
         let limit = self.limit.rows_to_request();
         let filter = if self.failed { pb::ChildFilter::Failed } else { pb::ChildFilter::Unspecified };
         let mut request = step.children(filter);
-        let mut rows = Vec::new();
+        let mut rows = RowSpool::new(global.output(), &CHILD_COLUMNS, &self.limit);
         // A step that has not started has no children, and its job may have no run to ask about.
         let mut has_more = step.status.total > 0;
         while has_more {
             request.page_size = page_size(limit, rows.len());
             let page = list_children(client, request.clone()).await?;
             let now = page.read.and_then(|read| read.time);
-            rows.extend(page.children.iter().map(|child| child_row(child, now)));
+            page.children.iter().try_for_each(|child| rows.push(&child_row(child, now)))?;
             has_more = wants_more(limit, rows.len(), &page.next_page_token);
             request.page_token = page.next_page_token;
         }
-        self.limit.truncate(&mut rows);
-        Ok(global.output().print(Shape::Many, &CHILD_COLUMNS, &rows)?)
+        Ok(rows.print()?)
     }
 }
 

@@ -1,11 +1,16 @@
 //! `raftsman job export`: writes the cluster's jobs as a job file.
+//!
+//! The ids, the jobs and the text each pass through a spool, so the memory does not grow with the number of jobs. Nothing is
+//! written before all reads have succeeded, because `apply --prune` would end the jobs that a partial export lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write as _};
 use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::builder::NonEmptyStringValueParser;
 use futures_util::{StreamExt as _, stream};
+use prost::Message;
 use raftsman_client::JobClient;
 use raftsman_protocol::{Reason, pb};
 
@@ -13,11 +18,13 @@ use super::cluster::Cluster;
 use super::plan::{self, COMPOSITION_LEVEL, count};
 use super::resource_plan::Stored;
 use super::resources::{self, Resource, ResourceId};
-use super::write::write_set;
-use super::{FileFormat, Form, SET_DEFAULT, Style, write_jobs};
+use super::write::SetWriter;
+use super::{FileFormat, Form, SET_DEFAULT, Style};
 use crate::GlobalOptions;
 use crate::common::failure::{CommandResult, Failure};
-use crate::common::output::{Format, print_stderr, warn, write_raw};
+use crate::common::output::spool::{SortedSpool, Spool};
+use crate::common::output::whole_file::replace_file;
+use crate::common::output::{Format, print_stderr, warn};
 use crate::common::pagination::page_size;
 
 /// Lists omit the payload and the set, so each job is fetched. This many requests hide the network's latency.
@@ -69,36 +76,48 @@ pub(crate) struct ExportArgs {
 impl ExportArgs {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let ids = match &self.set {
-            Some(set) => plan::members(&client, set).await?.into_iter().map(|member| member.job_id).collect(),
-            None => self.active_ids(&client).await?,
+        let (mut ids, mut total) = (Spool::default(), 0);
+        let mut add_id = |id: &str| {
+            total += 1;
+            ids.push(id.as_bytes())
         };
-        let jobs = without_pruned(&client, self.fetch(&client, ids).await?).await;
-        let exported = count(jobs.len(), "job");
+        match &self.set {
+            Some(set) => plan::visit_members(&client, set, |member| add_id(&member.job_id)).await?,
+            None => self.visit_active_ids(&client, add_id).await?,
+        }
+        let (jobs, exported) = self.fetch(&client, &ids, total).await?;
         let file = self.file.as_deref().filter(|path| path.as_os_str() != "-");
         let format = self.format.or(file.map(FileFormat::of_path)).unwrap_or(match global.output {
             Format::Json | Format::Jsonl => FileFormat::Json,
             Format::Table | Format::Wide | Format::Id => FileFormat::Yaml,
         });
-        let (text, warnings) = self.documents(&client, jobs, format).await?;
-        warnings.iter().for_each(warn);
-        match file {
-            Some(path) => {
-                std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))?
-            }
-            None => write_raw(text.as_bytes())?,
+        let Export { text, warnings } = self.documents(&client, &jobs, format).await?;
+        for warning in warnings.records() {
+            warn(String::from_utf8_lossy(&warning?));
         }
-        print_stderr(format_args!("exported {exported}"));
+        match file {
+            Some(path) => replace_file(path, || text.reader())
+                .with_context(|| format!("cannot write {}", path.display()))?,
+            None => {
+                let mut out = io::stdout().lock();
+                io::copy(&mut text.reader(), &mut out)?;
+                out.flush()?;
+            }
+        }
+        print_stderr(format_args!("exported {}", count(exported, "job")));
         Ok(())
     }
 
-    async fn active_ids(&self, client: &JobClient) -> Result<Vec<String>, Failure> {
+    async fn visit_active_ids(
+        &self,
+        client: &JobClient,
+        mut visit: impl FnMut(&str) -> io::Result<()>,
+    ) -> CommandResult {
         use pb::JobState::{Executing, Ready, Suspended, Waiting};
         let types = match self.one_shot || self.task_id.is_some() {
             true => vec![pb::JobType::Unspecified],
             false => vec![pb::JobType::Cron, pb::JobType::Repeat],
         };
-        let mut ids = Vec::new();
         for job_type in types {
             let mut request = pb::ListJobsRequest {
                 node_group: self.node_group.clone().unwrap_or_default(),
@@ -110,47 +129,55 @@ impl ExportArgs {
             };
             loop {
                 let page = client.list_jobs(request.clone()).await?;
-                let selected = page.jobs.into_iter().filter(|job| !job.cancel_requested && self.matches(job));
-                ids.extend(selected.map(|job| job.job_id));
+                let mut selected = page.jobs.iter().filter(|job| !job.cancel_requested && self.matches(job));
+                selected.try_for_each(|job| visit(&job.job_id))?;
                 if page.next_page_token.is_empty() {
                     break;
                 }
                 request.page_token = page.next_page_token;
             }
         }
-        Ok(ids)
+        Ok(())
     }
 
-    async fn fetch(&self, client: &JobClient, ids: Vec<String>) -> Result<Vec<pb::StoredJob>, Failure> {
-        let progress = plan::progress_bar("exporting", ids.len());
-        let mut responses = stream::iter(ids)
-            .map(|id| {
-                let target = Some(pb::get_job_request::Target::JobId(id));
-                client.get_job(pb::GetJobRequest { target, ..Default::default() })
-            })
-            .buffered(CONCURRENT_READS);
-        let (mut jobs, mut removed) = (Vec::new(), 0);
+    /// Reads the `total` jobs with these ids. Returns those to export, and their number.
+    async fn fetch(&self, client: &JobClient, ids: &Spool, total: usize) -> Result<(Spool, usize), Failure> {
+        let progress = plan::progress_bar("exporting", total);
+        let get = |id: io::Result<Vec<u8>>| async move {
+            let target = Some(pb::get_job_request::Target::JobId(String::from_utf8_lossy(&id?).into()));
+            io::Result::Ok(client.get_job(pb::GetJobRequest { target, ..Default::default() }).await)
+        };
+        let mut responses = stream::iter(ids.records()).map(get).buffered(CONCURRENT_READS);
+        let (mut jobs, mut exported, mut removed) = (Spool::default(), 0, 0);
         while let Some(response) = responses.next().await {
-            match response {
-                Ok(response) => jobs.extend(response.job.filter(|job| self.matches(job))),
-                // Retention removes ended jobs, even if they are members of a set.
-                Err(error) if error.reason() == Some(Reason::JobNotFound) => removed += 1,
-                Err(error) => return Err(error.into()),
-            }
             progress.inc(1);
+            let mut job = match response? {
+                Ok(pb::GetJobResponse { job: Some(job), .. }) if self.matches(&job) => job,
+                Ok(_) => continue,
+                // Retention removes ended jobs, even if they are members of a set.
+                Err(error) if error.reason() == Some(Reason::JobNotFound) => {
+                    removed += 1;
+                    continue;
+                }
+                Err(error) => return Err(error.into()),
+            };
+            if let Some(set) = &self.set {
+                // A member that was moved to another node group by hand does not name its set.
+                job.job_set.clone_from(set);
+            }
+            if !is_pruned(client, &job).await {
+                jobs.push(&job.encode_to_vec())?;
+                exported += 1;
+            }
         }
         progress.finish_and_clear();
-        if let Some(set) = &self.set {
-            // A member that was moved to another node group by hand does not name its set.
-            jobs.iter_mut().for_each(|job| job.job_set.clone_from(set));
-            if removed > 0 {
-                warn(format_args!(
-                    "the export omits {} of the set that retention or `job delete` has removed",
-                    count(removed, "job")
-                ));
-            }
+        if self.set.is_some() && removed > 0 {
+            warn(format_args!(
+                "the export omits {} of the set that retention or `job delete` has removed",
+                count(removed, "job")
+            ));
         }
-        Ok(jobs)
+        Ok((jobs, exported))
     }
 
     fn matches(&self, job: &pb::StoredJob) -> bool {
@@ -168,55 +195,55 @@ impl ExportArgs {
         })
     }
 
-    /// Writes one document for each set, so that applying the file moves nothing to another set. Also returns warnings.
+    /// Writes one document for each set, so that applying the file moves nothing to another set. `jobs` holds encoded
+    /// [`pb::StoredJob`]s.
     pub(super) async fn documents(
         &self,
         cluster: &impl Cluster,
-        mut jobs: Vec<pb::StoredJob>,
+        jobs: &Spool,
         format: FileFormat,
-    ) -> Result<(String, Vec<String>), Failure> {
+    ) -> Result<Export, Failure> {
         let stored = Stored::read(cluster).await?;
-        // Applying a cancelled on-demand job would restore it.
-        jobs.retain(|job| job.end_time.is_none() || !job.spec.as_ref().is_some_and(pb::Job::on_demand));
-        let mut warnings = refresh_declarations(cluster, &stored, &mut jobs).await;
-        let suspended = declared_suspended(cluster, &jobs).await?;
-        let restarted = restart_warnings(&jobs, &suspended);
-        let named = |set: &str| Some(set.to_owned()).filter(|set| !set.is_empty() && set != SET_DEFAULT);
-        let (mut sets, mut used) = (BTreeMap::<Option<String>, Document>::new(), BTreeSet::new());
-        for job in jobs {
-            let mut spec = job.spec.unwrap_or_default();
+        let (mut declarations, mut suspensions) = (Declarations::default(), DeclaredSuspensions::default());
+        let (mut sets, mut used) = (BTreeMap::<String, Vec<Resource>>::new(), BTreeSet::new());
+        let (mut definitions, mut restarted) = (SortedSpool::default(), Spool::default());
+        for record in jobs.records() {
+            let mut job: pb::StoredJob = decode(&record?)?;
+            // Applying a cancelled on-demand job would restore it.
+            if job.end_time.is_some() && job.spec.as_ref().is_some_and(pb::Job::on_demand) {
+                continue;
+            }
+            let suspended = suspensions.has(cluster, &job).await?;
+            if !suspended && let Some(warning) = restart_warning(&job) {
+                restarted.push(warning.as_bytes())?;
+            }
+            let mut spec = job.spec.take().unwrap_or_default();
+            declarations.refresh(cluster, &stored, &mut spec).await;
             used.extend(resources::uses(&mut spec).into_keys());
-            let key = (spec.node_group.clone(), spec.task_id.clone());
-            let definition = pb::JobDefinition {
-                job: Some(spec),
-                stored_secret_params: job.secret_param_names,
-                suspended: job.suspend_time.is_some() && suspended.contains(&job.job_id),
-                ..Default::default()
-            };
-            sets.entry(named(&job.job_set)).or_default().jobs.insert(key, definition);
+            let set = document_of(&job.job_set);
+            sets.entry(set.to_owned()).or_default();
+            // Names are printable, so this separator sorts before all their characters.
+            let key = [set, &spec.node_group, &spec.task_id].join("\0");
+            let stored_secret_params = job.secret_param_names;
+            let definition =
+                pb::JobDefinition { job: Some(spec), stored_secret_params, suspended, ..Default::default() };
+            definitions.insert(key.into_bytes(), definition.encode_to_vec())?;
         }
+        let mut warnings = Spool::default();
+        declarations.warnings.iter().try_for_each(|warning| warnings.push(warning.as_bytes()))?;
         for (id, owner) in stored.owners().filter(|(id, owner)| self.includes(id, owner, &used)) {
-            let set = named(self.set.as_ref().filter(|_| owner.is_empty()).unwrap_or(owner));
+            let set = document_of(self.set.as_ref().filter(|_| owner.is_empty()).unwrap_or(owner));
             if !owner.is_empty() && stored.gates.get(id).is_some_and(|gate| gate.overridden) {
-                warnings.push(format!(
-                    "the {id} is exported with an operator's limits, not with those of its files"
-                ));
+                let warning =
+                    format!("the {id} is exported with an operator's limits, not with those of its files");
+                warnings.push(warning.as_bytes())?;
             }
             let resource = stored.get(cluster, id).await?.map(|(resource, _)| resource);
-            sets.entry(set).or_default().resources.extend(resource);
+            sets.entry(set.to_owned()).or_default().extend(resource);
         }
-        warnings.extend(restarted);
-        if sets.is_empty() {
-            return Ok((write_jobs(&[], None, format), warnings));
-        }
+        io::copy(&mut restarted.reader(), &mut warnings)?;
         let style = Style { format, form: if self.short { Form::Short } else { Form::Long } };
-        let documents = sets.into_iter().map(|(set, it)| {
-            write_set(&Vec::from_iter(it.jobs.into_values()), &it.resources, set.as_deref(), style)
-        });
-        Ok((
-            documents.collect::<Vec<_>>().join(if format == FileFormat::Yaml { "---\n" } else { "" }),
-            warnings,
-        ))
+        Ok(Export { text: write_documents(sets, definitions, style)?, warnings })
     }
 
     /// An export of some of a set's jobs has only the gates and calendars that those jobs use.
@@ -234,103 +261,138 @@ impl ExportArgs {
     }
 }
 
-#[derive(Default)]
-struct Document {
-    /// Ordered by node group and task id.
-    jobs: BTreeMap<(String, String), pb::JobDefinition>,
-    resources: Vec<Resource>,
+pub(super) struct Export {
+    pub(super) text: Spool,
+    /// One record for each warning.
+    pub(super) warnings: Spool,
 }
 
-/// Omits the pruned jobs whose last runs are still finishing, because applying them would restart their schedules. Only
-/// a dry run tells them from other jobs without a next time. If it is denied, the job is exported.
-pub(super) async fn without_pruned(cluster: &impl Cluster, jobs: Vec<pb::StoredJob>) -> Vec<pb::StoredJob> {
-    let mut kept = Vec::new();
-    for job in jobs {
-        let is_periodic = matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat);
-        if is_periodic && job.job_set.is_empty() && job.next_time.is_none() && job.run.is_some() {
-            let jobs = vec![pb::JobDefinition {
-                job: job.spec.clone(),
-                stored_secret_params: job.secret_param_names.clone(),
-                ..Default::default()
-            }];
-            let request = pb::ApplyJobsRequest {
-                job_set: SET_DEFAULT.into(),
-                jobs,
-                dry_run: true,
-                ..Default::default()
+/// Returns the set that a job's document names, or an empty text for the default set.
+fn document_of(set: &str) -> &str {
+    if set == SET_DEFAULT { "" } else { set }
+}
+
+/// Writes each set with its gates and calendars, and with the definitions whose key starts with its name.
+fn write_documents(
+    mut sets: BTreeMap<String, Vec<Resource>>,
+    mut definitions: SortedSpool,
+    style: Style,
+) -> io::Result<Spool> {
+    let begin = |set: &str, resources: &[Resource]| {
+        SetWriter::new(resources, (!set.is_empty()).then_some(set), style)
+    };
+    let mut text = Spool::default();
+    if sets.is_empty() {
+        sets.insert(String::new(), Vec::new());
+    }
+    let mut definitions = definitions.entries()?.peekable();
+    for (position, (set, resources)) in sets.iter().enumerate() {
+        if position > 0 && style.format == FileFormat::Yaml {
+            text.write_all(b"---\n")?;
+        }
+        let (mut document, prefix) = (begin(set, resources), format!("{set}\0"));
+        while let Some(entry) =
+            definitions.next_if(|entry| !matches!(entry, Ok((key, _)) if !key.starts_with(prefix.as_bytes())))
+        {
+            document.add(decode(&entry?.1)?, &mut text)?;
+        }
+        document.finish(&mut text)?;
+    }
+    Ok(text)
+}
+
+fn decode<Record: Message + Default>(bytes: &[u8]) -> io::Result<Record> {
+    Record::decode(bytes).map_err(io::Error::other)
+}
+
+/// Whether a job was pruned and its last runs are still finishing. Applying it would restart its schedule. Only a dry run
+/// tells it from other jobs without a next time. If that is denied, the job is exported.
+pub(super) async fn is_pruned(cluster: &impl Cluster, job: &pb::StoredJob) -> bool {
+    let is_periodic = matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat);
+    if !is_periodic || !job.job_set.is_empty() || job.next_time.is_some() || job.run.is_none() {
+        return false;
+    }
+    let jobs = vec![pb::JobDefinition {
+        job: job.spec.clone(),
+        stored_secret_params: job.secret_param_names.clone(),
+        ..Default::default()
+    }];
+    let request =
+        pb::ApplyJobsRequest { job_set: SET_DEFAULT.into(), jobs, dry_run: true, ..Default::default() };
+    let restarts =
+        |it: &pb::ApplyResult| it.outcome() == pb::ApplyOutcome::Updated && it.revision == job.revision;
+    cluster.apply_jobs(request).await.is_ok_and(|response| response.results.iter().any(restarts))
+}
+
+/// The limits that jobs declare for their gates.
+#[derive(Default)]
+struct Declarations {
+    /// The first declaration of each gate that no longer exists.
+    of_deleted_gates: BTreeMap<ResourceId, Option<pb::GateLimits>>,
+    /// Whether other limits may be exported. An older cluster takes them for new work, and would repeat a job that has ended.
+    is_safe: Option<bool>,
+    warnings: BTreeSet<String>,
+}
+
+impl Declarations {
+    /// Replaces each declaration that a later one has superseded, so that applying the export leaves the gate as it is.
+    async fn refresh(&mut self, cluster: &impl Cluster, stored: &Stored, job: &mut pb::Job) {
+        for (id, gate) in resources::gates_of(job).into_iter().filter(|(_, gate)| gate.limits.is_some()) {
+            let current = match stored.gates.get(&id) {
+                Some(current) if current.declared => &current.limits,
+                Some(_) => continue,
+                None => &*self.of_deleted_gates.entry(id.clone()).or_insert_with(|| gate.limits.clone()),
             };
-            let restarts = |it: &pb::ApplyResult| {
-                it.outcome() == pb::ApplyOutcome::Updated && it.revision == job.revision
-            };
-            if cluster.apply_jobs(request).await.is_ok_and(|response| response.results.iter().any(restarts)) {
+            if gate.limits == *current {
                 continue;
             }
+            if self.is_safe.is_none() {
+                self.is_safe = Some(cluster.has_level(COMPOSITION_LEVEL).await);
+            }
+            let advice = if self.is_safe == Some(true) {
+                gate.limits.clone_from(current);
+                "the export has the current ones"
+            } else {
+                "correct them before you apply the export"
+            };
+            self.warnings.insert(format!("some jobs declare outdated limits for {id}; {advice}"));
         }
-        kept.push(job);
     }
-    kept
 }
 
-/// Replaces each declaration that a later one has superseded, so that applying the export leaves the gate as it is.
-async fn refresh_declarations(
-    cluster: &impl Cluster,
-    stored: &Stored,
-    jobs: &mut [pb::StoredJob],
-) -> Vec<String> {
-    let (mut of_deleted_gates, mut outdated) = (BTreeMap::new(), Vec::new());
-    let gates = jobs.iter_mut().filter_map(|job| job.spec.as_mut()).flat_map(resources::gates_of);
-    for (id, gate) in gates.filter(|(_, gate)| gate.limits.is_some()) {
-        let current = match stored.gates.get(&id) {
-            Some(current) if current.declared => &current.limits,
-            Some(_) => continue,
-            None => &*of_deleted_gates.entry(id.clone()).or_insert_with(|| gate.limits.clone()),
-        };
-        if gate.limits != *current {
-            outdated.push((id, gate, current.clone()));
-        }
-    }
-    // An older cluster takes other limits for new work, and would repeat a job that has ended.
-    let is_safe = outdated.is_empty() || cluster.has_level(COMPOSITION_LEVEL).await;
-    let advice =
-        if is_safe { "the export has the current ones" } else { "correct them before you apply the export" };
-    let mut warnings = BTreeSet::new();
-    for (id, gate, current) in outdated {
-        warnings.insert(format!("some jobs declare outdated limits for {id}; {advice}"));
-        if is_safe {
-            gate.limits = current;
-        }
-    }
-    Vec::from_iter(warnings)
-}
-
-/// Names the stopped jobs whose state a job file does not record. `declared` has the ids of those that their files suspend.
-fn restart_warnings(jobs: &[pb::StoredJob], declared: &BTreeSet<String>) -> Vec<String> {
-    let warning = |job: &pb::StoredJob| {
-        let state = match job.suspend_time {
-            Some(_) if declared.contains(&job.job_id) => return None,
-            Some(_) => "was suspended manually",
-            None if job.end_time.is_some() || job.cancel_requested => "has ended or was cancelled",
-            None => return None,
-        };
-        let pb::Job { node_group, task_id, .. } = job.spec.as_ref()?;
-        Some(format!(
-            "job {node_group}/{task_id} {state}, but applying the export to another cluster starts it again; remove it from \
-             the file, or add `suspended: true`"
-        ))
+/// Names a job that is stopped, which a job file records only if it declares the suspension.
+fn restart_warning(job: &pb::StoredJob) -> Option<String> {
+    let state = match job.suspend_time {
+        Some(_) => "was suspended manually",
+        None if job.end_time.is_some() || job.cancel_requested => "has ended or was cancelled",
+        None => return None,
     };
-    jobs.iter().filter_map(warning).collect()
+    let pb::Job { node_group, task_id, .. } = job.spec.as_ref()?;
+    Some(format!(
+        "job {node_group}/{task_id} {state}, but applying the export to another cluster starts it again; remove it from the \
+         file, or add `suspended: true`"
+    ))
 }
 
-/// Returns the ids of the jobs that their files suspend. Exporting a manual suspension would make it permanent.
-async fn declared_suspended(
-    cluster: &impl Cluster,
-    jobs: &[pb::StoredJob],
-) -> Result<BTreeSet<String>, Failure> {
-    let suspended = jobs.iter().filter(|job| job.suspend_time.is_some() && !job.job_set.is_empty());
-    let mut ids = BTreeSet::new();
-    for set in suspended.map(|job| &job.job_set).collect::<BTreeSet<_>>() {
-        let members = plan::members(cluster, set).await?.into_iter();
-        ids.extend(members.filter(|member| member.declared_suspended).map(|member| member.job_id));
+/// The jobs that their files suspend. Exporting a manual suspension would make it permanent.
+#[derive(Default)]
+struct DeclaredSuspensions {
+    read_sets: BTreeSet<String>,
+    job_ids: BTreeSet<String>,
+}
+
+impl DeclaredSuspensions {
+    async fn has(&mut self, cluster: &impl Cluster, job: &pb::StoredJob) -> Result<bool, Failure> {
+        if job.suspend_time.is_none() {
+            return Ok(false);
+        }
+        if !job.job_set.is_empty() && self.read_sets.insert(job.job_set.clone()) {
+            let note = |member: pb::JobSetMember| {
+                self.job_ids.extend(member.declared_suspended.then_some(member.job_id));
+                Ok(())
+            };
+            plan::visit_members(cluster, &job.job_set, note).await?;
+        }
+        Ok(self.job_ids.contains(&job.job_id))
     }
-    Ok(ids)
 }

@@ -385,14 +385,28 @@ pub(super) async fn obsolete(
 }
 
 pub(super) async fn members(cluster: &impl Cluster, set: &str) -> Result<Vec<pb::JobSetMember>, Failure> {
+    let mut members = Vec::new();
+    let collect = |member| {
+        members.push(member);
+        Ok(())
+    };
+    visit_members(cluster, set, collect).await?;
+    Ok(members)
+}
+
+/// Passes each member of a set to `visit`, and holds only one page of them.
+pub(super) async fn visit_members(
+    cluster: &impl Cluster,
+    set: &str,
+    mut visit: impl FnMut(pb::JobSetMember) -> std::io::Result<()>,
+) -> Result<(), Failure> {
     let mut request =
         pb::ListJobSetRequest { job_set: set.into(), page_size: page_size(0, 0), ..Default::default() };
-    let mut members = Vec::new();
     loop {
         let page = cluster.list_job_set(request.clone()).await?;
-        members.extend(page.members);
+        page.members.into_iter().try_for_each(&mut visit)?;
         if page.next_page_token.is_empty() {
-            return Ok(members);
+            return Ok(());
         }
         request.page_token = page.next_page_token;
     }

@@ -1,6 +1,7 @@
 //! Writes job files. The YAML is quoted so that readers of YAML 1.1 and 1.2 see the same values as this program.
 
 use std::fmt::Write as _;
+use std::io;
 
 use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, ReflectMessage as _, Value};
 use raftsman_domain::workflow::WORKFLOW_KIND;
@@ -20,6 +21,7 @@ use super::short_form::shortened;
 const SIMPLE_KEY_BYTES_MAX: usize = 1_000;
 /// The words that YAML 1.1 or 1.2 reads as a boolean or as null, in some letter case.
 const RESERVED_WORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
+const JOBS_ARE_LAST: &str = "a document ends with its list of jobs";
 
 /// How a job file is written.
 #[derive(Clone, Copy, Debug)]
@@ -61,6 +63,47 @@ pub(super) fn write_set(
         ..definition.clone()
     };
     write_exactly(&jobs.iter().map(reduced).collect::<Vec<_>>(), resources, set, style)
+}
+
+/// Writes what [`write_set`] returns, one job at a time.
+pub(super) struct SetWriter {
+    style: Style,
+    /// The document without any job.
+    empty: String,
+    has_jobs: bool,
+}
+
+impl SetWriter {
+    pub(super) fn new(resources: &[Resource], set: Option<&str>, style: Style) -> SetWriter {
+        SetWriter { style, empty: write_set(&[], resources, set, style), has_jobs: false }
+    }
+
+    pub(super) fn add(&mut self, job: pb::JobDefinition, out: &mut impl io::Write) -> io::Result<()> {
+        let (empty_list, opening, separator, closing) = self.punctuation();
+        if self.has_jobs {
+            out.write_all(separator.as_bytes())?;
+        } else {
+            write!(out, "{}{opening}", self.empty.strip_suffix(empty_list).expect(JOBS_ARE_LAST))?;
+        }
+        self.has_jobs = true;
+        // A document of this job alone gives the job its indentation.
+        let alone = write_set(&[job], &[], None, self.style);
+        let item = alone.split_once(opening).and_then(|(_, rest)| rest.strip_suffix(closing));
+        out.write_all(item.expect(JOBS_ARE_LAST).as_bytes())
+    }
+
+    pub(super) fn finish(self, out: &mut impl io::Write) -> io::Result<()> {
+        let (.., closing) = self.punctuation();
+        out.write_all(if self.has_jobs { closing.as_bytes() } else { self.empty.as_bytes() })
+    }
+
+    /// Returns how a document without jobs ends, and what comes before, between and after the jobs of another one.
+    fn punctuation(&self) -> (&'static str, &'static str, &'static str, &'static str) {
+        match self.style.format {
+            FileFormat::Yaml => (" []\n", "\n", "", ""),
+            FileFormat::Json => ("[]\n}\n", "[\n", ",\n", "\n  ]\n}\n"),
+        }
+    }
 }
 
 /// Like `write_set`, but writes every field that is set.
@@ -325,4 +368,31 @@ fn quoted(text: &str) -> String {
         }
     }
     out + "\""
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writing_one_job_at_a_time_gives_the_same_document() {
+        let job = |number: usize| {
+            let payload = "echo [\n  two lines\n".into();
+            let job =
+                pb::Job { task_id: format!("t{number}"), kind: "sh".into(), payload, ..Default::default() };
+            pb::JobDefinition { job: Some(job), ..Default::default() }
+        };
+        let resources = [Resource::Gate(Default::default())];
+        for format in [FileFormat::Yaml, FileFormat::Json] {
+            for (count, form, set) in
+                [(0, Form::Long, None), (1, Form::Short, Some("a")), (3, Form::Long, None)]
+            {
+                let (jobs, style) = (Vec::from_iter((0..count).map(job)), Style { format, form });
+                let (mut writer, mut text) = (SetWriter::new(&resources, set, style), Vec::new());
+                jobs.iter().for_each(|job| writer.add(job.clone(), &mut text).unwrap());
+                writer.finish(&mut text).unwrap();
+                assert_eq!(String::from_utf8(text).unwrap(), write_set(&jobs, &resources, set, style));
+            }
+        }
+    }
 }

@@ -9,11 +9,12 @@ use raftsman_protocol::pb;
 
 use super::super::changes::Changes;
 use super::super::cluster::Cluster;
-use super::super::export::without_pruned;
+use super::super::export::is_pruned;
 use super::super::plan::{self, MissingSecret, SetFlags};
 use super::super::read::JobFiles;
 use super::super::{ExportArgs, FileFormat};
 use crate::common::failure::Failure;
+use crate::common::output::spool::Spool;
 
 /// The last released level without renames, declared suspensions and hashes of a job's work.
 pub(super) const RELEASED_LEVEL: u32 = raftsman_domain::level::HISTORY_BYTES;
@@ -66,8 +67,13 @@ impl TestCluster {
     pub(super) fn export(&self) -> (String, Vec<String>) {
         let mut jobs = self.state().jobs();
         jobs.retain(|job| job.end_time.is_none() || !job.job_set.is_empty());
-        let jobs = without_pruned(self, jobs).now_or_never().unwrap();
-        ExportArgs::default().documents(self, jobs, FileFormat::Yaml).now_or_never().unwrap().unwrap()
+        jobs.retain(|job| !is_pruned(self, job).now_or_never().unwrap());
+        let mut spool = Spool::default();
+        jobs.iter().for_each(|job| spool.push(&prost::Message::encode_to_vec(job)).unwrap());
+        let export =
+            ExportArgs::default().documents(self, &spool, FileFormat::Yaml).now_or_never().unwrap().unwrap();
+        let warnings = export.warnings.records().map(|warning| String::from_utf8(warning.unwrap()).unwrap());
+        (std::io::read_to_string(export.text.reader()).unwrap(), warnings.collect())
     }
 
     /// Changes the limits of a gate in the node group `g`, as an operator does.
