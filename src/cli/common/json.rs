@@ -46,7 +46,7 @@ records! {
     DeleteTargetResponse SetTargetResponse
     // Job sets, revisions and schedules.
     ApplyJobsResponse ApplyResult FieldChange JobSetMember ListJobSetResponse ListRevisionsResponse ListSchedulesResponse
-    Plan Problem PruneJobsResponse Revision RollbackJobResponse ScheduleStatus
+    Plan Problem PruneJobsResponse Revision RollbackJobResponse ScheduleStatus UpcomingRun
     // Workflows.
     Approval BackfillResponse Child ExplainResponse GetStepsResponse
     // Checkpoints.

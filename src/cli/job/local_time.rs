@@ -13,11 +13,17 @@ pub(super) struct JobZone(Option<PreparedCron>);
 impl JobZone {
     pub(super) fn of(spec: &pb::Job) -> JobZone {
         let Some(pb::job::Schedule::Cron(cron)) = &spec.schedule else { return JobZone(None) };
-        if ["", ZONE_DEFAULT].contains(&cron.time_zone.as_str()) {
+        JobZone::named(&cron.time_zone)
+    }
+
+    pub(super) fn named(time_zone: &str) -> JobZone {
+        if ["", ZONE_DEFAULT].contains(&time_zone) {
             return JobZone(None);
         }
-        let (expression, time_zone) = (cron.expression.as_str().into(), cron.time_zone.as_str().into());
-        JobZone(PreparedCron::new(&CronSchedule { expression, time_zone, dst: DstRule::Auto }).ok())
+        // Only the zone of this schedule is used.
+        let schedule =
+            CronSchedule { expression: "@every 1h".into(), time_zone: time_zone.into(), dst: DstRule::Auto };
+        JobZone(PreparedCron::new(&schedule).ok())
     }
 
     /// Formats a time as `Sat 2031-04-05 08:07:08 +02:00`. It is empty if the time is absent or the job uses UTC.

@@ -42,6 +42,7 @@ mod target;
 mod terminate;
 mod timing_flags;
 mod trigger;
+mod upcoming;
 mod update;
 mod wait;
 mod workflow_flags;
@@ -73,6 +74,7 @@ enum Subcommands {
     Get(show::Get),
     List(Box<show::List>),
     Schedules(schedules::Schedules),
+    Upcoming(upcoming::Upcoming),
     Runs(show::Runs),
     Steps(steps::Steps),
     Checkpoints(checkpoints::Checkpoints),
@@ -80,6 +82,8 @@ enum Subcommands {
     Problems(problems::Problems),
     Approvals(problems::Approvals),
     Wait(wait::Wait),
+    // The aliases keep abbreviations working that `upcoming` would make ambiguous.
+    #[command(aliases = ["u", "up"])]
     Update(Box<update::Update>),
     History(history::History),
     Rollback(rollback::Rollback),
@@ -111,6 +115,7 @@ impl JobCommand {
             Subcommands::Get(get) => get.run(global).await,
             Subcommands::List(list) => list.run(global).await,
             Subcommands::Schedules(schedules) => schedules.run(global).await,
+            Subcommands::Upcoming(upcoming) => upcoming.run(global).await,
             Subcommands::Runs(runs) => runs.run(global).await,
             Subcommands::Steps(steps) => steps.run(global).await,
             Subcommands::Checkpoints(checkpoints) => checkpoints.run(global).await,

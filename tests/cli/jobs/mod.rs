@@ -6,6 +6,7 @@ mod bulk;
 mod checkpoints;
 mod diagnosis;
 mod first_steps;
+mod long_lists;
 mod metadata;
 mod on_demand;
 mod plans;
