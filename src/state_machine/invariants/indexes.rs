@@ -8,6 +8,7 @@ use super::{AllRows, Violation};
 use crate::index::active::Indexes;
 use crate::schema::key::Key;
 use crate::schema::row::{GroupRow, Row};
+use crate::tables::schedule_signs::ScheduleSigns;
 use crate::tables::state::Tables;
 
 pub(super) fn indexes_mirror_rows(tables: &Tables, rows: &AllRows, violations: &mut Vec<Violation>) {
@@ -45,6 +46,9 @@ pub(super) fn indexes_mirror_rows(tables: &Tables, rows: &AllRows, violations: &
         rebuilt.update(&Key::Token(id.clone()), None, Some(&Row::Token(row.clone())));
     }
     violations.extend(tables.indexes().differences(&rebuilt).into_iter().map(Violation::IndexDiffers));
+    if !tables.schedule_signs().agrees_with(&schedule_signs(rows)) {
+        violations.push(Violation::IndexDiffers("schedule signs"));
+    }
     let mirrors = |(group, row): (&NodeGroup, &GroupRow)| {
         let from = (group.clone(), Timestamp::ZERO, RunId::default());
         let oldest = rows.finished.range(from..).next().filter(|(of, _, _)| of == group);
@@ -54,4 +58,14 @@ pub(super) fn indexes_mirror_rows(tables: &Tables, rows: &AllRows, violations: &
     if !(rows.groups.iter().all(mirrors) && rows.ended().all(is_counted)) {
         violations.push(Violation::IndexDiffers("retained runs"));
     }
+}
+
+fn schedule_signs(rows: &AllRows) -> ScheduleSigns {
+    let mut signs = ScheduleSigns::default();
+    for (id, row) in &rows.periodic {
+        signs.update(&Key::Periodic(*id), Some(&Row::Periodic(Arc::clone(row))));
+        signs.update(&Key::Job(*id), rows.jobs.get(id).cloned().map(Row::Job).as_ref());
+        signs.update(&Key::RunSummary(*id), rows.summaries.get(id).cloned().map(Row::RunSummary).as_ref());
+    }
+    signs
 }

@@ -114,6 +114,8 @@ pub(super) struct Job {
     active: bool,
     pub(super) suspended: bool,
     final_progress: Option<positions::FinalProgress>,
+    /// The first run that no success has closed under `close_failures: on_success`.
+    first_unclosed: u64,
 }
 
 #[derive(Clone, Debug)]

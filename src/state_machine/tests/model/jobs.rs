@@ -38,6 +38,7 @@ impl Model {
                 }
                 self.keys.insert(key, job);
                 let new = Job {
+                    first_unclosed: 0,
                     spec: Arc::clone(spec),
                     revision: 1,
                     schedule_revision: 1,
@@ -239,6 +240,9 @@ impl Model {
         let is_protected = final_state == FinalState::Dead && self.is_extended();
         if let Some(live) = self.run_mut(run) {
             (live.state, live.retry.is_protected) = (State::Ended(final_state, now), is_protected);
+        }
+        if final_state == FinalState::Succeeded {
+            self.close_earlier_failures(run);
         }
         self.create_feedback(run);
         self.end_waits_for(run);

@@ -39,6 +39,23 @@ impl Model {
         self.level >= EXTENSIONS
     }
 
+    /// The dead runs that a scheduled success closes are retained like other finished runs.
+    pub(super) fn close_earlier_failures(&mut self, success: RunId) {
+        let now = self.now;
+        let Some(job) = self.jobs.get_mut(&success.job) else { return };
+        let is_scheduled = job.runs.get(&success.number).is_some_and(|run| !run.manual);
+        if !job.spec.closes_failures_on_success() || !is_scheduled || success.number < job.first_unclosed {
+            return;
+        }
+        for run in job.runs.range_mut(job.first_unclosed..success.number).map(|(_, run)| run) {
+            let has_died = matches!(run.state, State::Ended(FinalState::Dead, at) if at < now);
+            if has_died && !run.manual && run.retry.retried_by.is_none() {
+                run.retry.is_protected = false;
+            }
+        }
+        job.first_unclosed = success.number + 1;
+    }
+
     pub(super) fn is_unchanged(&self, id: JobId, spec: &JobSpec) -> bool {
         let job = &self.jobs[&id];
         let mut old = JobSpec { on_conflict: spec.on_conflict, ..JobSpec::clone(&job.spec) };

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use raftsman_domain::{AlarmTarget, JobSet, JobSpec, Millis, OnConflict, ReportOn, RunOverrides, Schedule};
+use raftsman_domain::{
+    AlarmTarget, CloseFailures, JobSet, JobSpec, Millis, OnConflict, ReportOn, RunOverrides, Schedule,
+};
 
 use super::{Mix, Setup, Simulation, run_seeds};
 use crate::schema::command::{Command, JobOperation, JobRef, RequestKey, Submit, TriggerWith};
 use crate::schema::job_set::{ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs};
-use crate::schema::level::{Rule, SCHEDULE_SETS, URL_JOBS};
+use crate::schema::level::{Rule, SCHEDULE_SETS, URL_JOBS, V0_1_3};
 use crate::schema::reply::Rejection;
 use crate::schema::row::Row;
 use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};
@@ -146,6 +148,11 @@ impl Simulation {
                 }
             }
             _ => {}
+        }
+        if self.level >= V0_1_3 {
+            let closes = spec.is_periodic() && !spec.is_on_demand() && !spec.task_id.as_str().ends_with('1');
+            spec.extension.close_failures =
+                if closes { CloseFailures::OnSuccess } else { CloseFailures::Manually };
         }
         JobSpec { on_conflict: OnConflict::Ignore, ..spec }
     }
