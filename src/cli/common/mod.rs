@@ -2,6 +2,7 @@
 
 pub(crate) mod arguments;
 pub(crate) mod builds;
+pub(crate) mod close_failures;
 pub(crate) mod connect;
 pub(crate) mod error_tips;
 pub(crate) mod failure;

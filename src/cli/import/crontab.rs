@@ -12,6 +12,7 @@ use raftsman_import::crontab::{BYTES_MAX, Crontab, Dialect, Options, Table, need
 use serde_json::json;
 
 use super::super::GlobalOptions;
+use super::super::common::close_failures::CloseFailures;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::output::warn;
 use super::super::cron::Dst;
@@ -71,6 +72,9 @@ pub(super) struct Import {
     /// Send what a run prints to the targets that ask for reports, as cron mails it; not for lines under MAILTO=""
     #[arg(long)]
     report_output: bool,
+    /// What closes the failures of the imported jobs. Default: manually
+    #[arg(long, value_enum, ignore_case = true, value_name = "WHEN")]
+    close_failures: Option<CloseFailures>,
     /// With --at-most-once: count a line's own exit code from 1 to 127 as an ordinary failure. After a signal, a timeout or a
     /// lost worker, the outcome stays unknown
     #[arg(long, requires = "at_most_once")]
@@ -161,6 +165,7 @@ impl Import {
             zone,
             start_deadline: self.start_deadline,
             report_output: self.report_output,
+            closes_failures_on_success: matches!(self.close_failures, Some(CloseFailures::OnSuccess)),
             exit_is_failure: self.exit_is_failure,
             describe: self.describe,
             ..Options::default()

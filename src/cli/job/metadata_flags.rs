@@ -4,6 +4,7 @@ use clap::builder::NonEmptyStringValueParser;
 use raftsman_protocol::pb;
 
 use super::update::{OptionalDuration, duration_or_none};
+use crate::common::close_failures::CloseFailures;
 
 /// The flags that `job submit` and `job update` share.
 #[derive(Debug, clap::Args)]
@@ -41,25 +42,6 @@ pub(super) struct MetadataFlags {
     /// What closes the failures of a cron or repeat job; manually for a new job
     #[arg(long, value_enum, ignore_case = true, value_name = "WHEN")]
     close_failures: Option<CloseFailures>,
-}
-
-#[derive(Clone, Copy, Debug, clap::ValueEnum)]
-pub(crate) enum CloseFailures {
-    /// A later scheduled run that succeeds closes them, unless their outcome is unknown
-    #[value(alias = "on_success")]
-    OnSuccess,
-    /// They stay open until they are retried, backfilled or dismissed
-    Manually,
-}
-
-impl CloseFailures {
-    /// The default stays unset, so that it needs no feature level.
-    pub(crate) fn to_wire(self) -> Option<i32> {
-        match self {
-            CloseFailures::OnSuccess => Some(pb::CloseFailures::OnSuccess.into()),
-            CloseFailures::Manually => None,
-        }
-    }
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]

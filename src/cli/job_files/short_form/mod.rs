@@ -79,6 +79,7 @@ impl<'a> Expansion<'a> {
         warnings.extend(defaults.and_then(|defaults| warnings::lost_gate_key(&own, defaults, &merged)));
         warnings.extend(warnings::unused_settings(&own, defaults, &merged));
         drop_default_retries(&mut merged, &own);
+        drop_default_closing(&mut merged, &own);
         problems.extend(words::apply_zone(&mut merged, &own));
         let secrets = (source == SecretSource::Job).then(|| {
             let entries = merged.given("secret_params").and_then(|entry| entry.value.entries());
@@ -172,6 +173,14 @@ fn compile(
         scope.own.at,
     )?;
     expand_steps(fields, scope, budget, problems)
+}
+
+/// Only a schedule has later runs that could close its failures, so the default is not meant for other jobs.
+fn drop_default_closing(merged: &mut Mapping, own: &Node) {
+    let has_schedule = merged.given("cron").is_some() || merged.given("repeat").is_some();
+    if !has_schedule && own.entry("close_failures").is_none() {
+        merged.take("close_failures");
+    }
 }
 
 /// Adds the errors of single steps to `problems`, and returns one that concerns all of them.
