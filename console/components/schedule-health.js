@@ -14,7 +14,7 @@ export const isInProgress = (run) =>
 /** @param {Api<'StoredJob'>} job */
 export const isSuspended = ({ state, suspend_time }) => state === 'SUSPENDED' || Boolean(suspend_time)
 
-/** Says until when and why a job is suspended or a node group is paused, as far as that is known. @param {Api<'Hold'>} [hold] */
+/** Says until when and why a job is suspended or a node group is paused, as far as that is known. @param {Partial<Api<'Hold'>>} [hold] */
 export const holdText = (hold) =>
   [hold?.until_time && t('schedules.until', { time: dateTime(hold.until_time) }), hold?.reason]
     .filter(Boolean)
