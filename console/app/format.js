@@ -31,7 +31,9 @@ const shownZone = () => pageZone.value ?? zone.value
 /** Shows all times in this zone, until the returned function is called. @param {string} name */
 export function overrideZone(name) {
   pageZone.value = loadZone(name)
-  return () => void (pageZone.value = undefined)
+  return () => {
+    pageZone.value = undefined
+  }
 }
 
 /** @param {string} name */

@@ -5,7 +5,7 @@ import { clockChangeNote, dateTime, parseLocal, toLocalInput, zoneLabel } from '
 import { parseAmount } from '../app/units.js'
 import { t } from '../app/i18n.js'
 import { confirm, nameField, notify, perform, reasonField } from './notifications.js'
-import { pauseEndText } from './pauses.js'
+import { pauseEndText } from './wait-reason.js'
 
 /** @typedef {import('./notifications.js').Dialog} Dialog */
 /** @typedef {import('./notifications.js').Field} Field */

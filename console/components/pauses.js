@@ -1,11 +1,11 @@
 // The Overview's list of pauses: all node groups, single groups, suspended jobs and the silence of all alarms.
 import { queryString } from '../app/api.js'
 import { html } from '../app/html.js'
-import { now } from '../app/live.js'
-import { dateTime, number, relativeTime } from '../app/format.js'
+import { number } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { lazy } from './lazy.js'
 import { Button } from './permissions.js'
+import { pauseEndText, pauseOriginText } from './wait-reason.js'
 
 /** Further pauses are folded, so that the problems stay on the first screen too. */
 const UNFOLDED_MAX = 4
@@ -14,27 +14,9 @@ const UNFOLDED_MAX = 4
 const actions = () => import('./pause-actions.js')
 const ActionButton = lazy(async () => (await import('./job-actions.js')).ActionButton)
 
-/** The page's clock can lag, but a pause has never begun in the future. @param {string} at */
-const ago = (at) => relativeTime(Math.min(Date.parse(at), now.value), now.value)
-
-/** Says when a pause ends. @param {Partial<Api<'Hold'>>} hold */
-export const pauseEndText = ({ until_time }) =>
-  until_time
-    ? t('pause.until', { time: dateTime(until_time), relative: relativeTime(Date.parse(until_time), now.value) })
-    : t('pause.endless')
-
-/** Says who has paused something, when and why. @param {Partial<Api<'Hold'>>} hold */
-const originText = ({ by, reason, since_time }) =>
-  [reason, by && t('pause.by', { by }), since_time && t('pause.since', { time: ago(since_time) })]
-    .filter(Boolean)
-    .join(' · ')
-
-/** Says until when, why and by whom something is paused. @param {Partial<Api<'Hold'>>} hold */
-export const pauseText = (hold) => [pauseEndText(hold), originText(hold)].filter(Boolean).join(' · ')
-
 /** @param {{title: Content, hold?: Partial<Api<'Hold'>>, children: Content}} props */
 const Pause = ({ title, hold = {}, children }) => html`<li>
-  <div><p><b>${title}</b> ${pauseEndText(hold)}</p><p class="muted">${originText(hold)}</p></div>
+  <div><p><b>${title}</b> ${pauseEndText(hold)}</p><p class="muted">${pauseOriginText(hold)}</p></div>
   <div class="actions">${children}</div>
 </li>`
 

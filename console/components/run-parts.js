@@ -136,6 +136,7 @@ export function RunData({ run, kind, class: style = '' }) {
   )
   if (!run.has_checkpoints && !run.overrides && !data?.result) return null
   return html`<div class="run-data ${style}">
+    ${style && html`<h2 class="visually-hidden">${t('run.data')}</h2>`}
     ${run.has_checkpoints && html`<${Checkpoints} runId=${run.run_id} isActive=${!hasEnded(run)} />`}
     ${
       run.overrides &&

@@ -1,5 +1,6 @@
-// Explains why a job is waiting.
-import { dateTime } from '../app/format.js'
+// Explains why a job is waiting, and describes a pause.
+import { now } from '../app/live.js'
+import { dateTime, relativeTime } from '../app/format.js'
 import { displayMessage, serverText, t } from '../app/i18n.js'
 
 const UTC_TIME = /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g
@@ -12,6 +13,24 @@ export const gateValues = ({ name, key = '', run_ids = [] }) => ({ gate: name, k
 
 /** Removes the escapes from a key that a server's message quotes. @param {string} text @param {{key?: string}} [gate] */
 export const withPlainKey = (text, { key = '' } = {}) => text.replace(JSON.stringify(key), () => `"${key}"`)
+
+/** The page's clock can lag, but a pause has never begun in the future. @param {string} at */
+const ago = (at) => relativeTime(Math.min(Date.parse(at), now.value), now.value)
+
+/** Says when a pause ends. @param {Partial<Api<'Hold'>>} hold */
+export const pauseEndText = ({ until_time }) =>
+  until_time
+    ? t('pause.until', { time: dateTime(until_time), relative: relativeTime(Date.parse(until_time), now.value) })
+    : t('pause.endless')
+
+/** Says who has paused something, when and why. @param {Partial<Api<'Hold'>>} hold */
+export const pauseOriginText = ({ by, reason, since_time }) =>
+  [reason, by && t('pause.by', { by }), since_time && t('pause.since', { time: ago(since_time) })]
+    .filter(Boolean)
+    .join(' · ')
+
+/** Says until when, why and by whom something is paused. @param {Partial<Api<'Hold'>>} hold */
+export const pauseText = (hold) => [pauseEndText(hold), pauseOriginText(hold)].filter(Boolean).join(' · ')
 
 /** Describes what a parked run is waiting for. @param {Api<'Parked'>} parked */
 export const parkedText = ({ name, signal, until_time }) =>

@@ -433,6 +433,7 @@ export default {
   'run.gone': 'Run {id} does not exist or is no longer retained.',
   'run.not.found': 'Run not found',
   'run.id': 'Run ID',
+  'run.data': 'Data of the run',
   'run.page': 'Open the run’s page',
   'run.all': 'All runs',
   'run.retrying': 'The last attempt has failed.',

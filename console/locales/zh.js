@@ -435,6 +435,7 @@ export default {
   'run.gone': '实例 {id} 不存在或已被清理。',
   'run.not.found': '实例不存在',
   'run.id': '实例 ID',
+  'run.data': '实例数据',
   'run.page': '打开实例页面',
   'run.all': '全部实例',
   'run.retrying': '上一次尝试失败。',

@@ -18,7 +18,7 @@ import {
 import { Button } from '../components/permissions.js'
 import { confirm, perform } from '../components/notifications.js'
 import { pauseAllGroups, pauseGroup, resumeAllGroups, resumeGroup } from '../components/pause-actions.js'
-import { pauseText } from '../components/pauses.js'
+import { pauseText } from '../components/wait-reason.js'
 
 /** @typedef {Api<'NodeGroup'> & {stats: Partial<Api<'GroupStats'>>}} Group */
 

@@ -72,7 +72,7 @@ inThreeClicks('to pause a node group', async ({ page, click, agree, sees }, call
   await click('Pause to-pause')
   await page.getByLabel('Reason').fill('the disk is full')
   await agree('Pause')
-  await sees('to-pause is paused.')
+  await sees('to-pause is paused')
   const { node_groups } = await call('GET', '/v1/groups')
   assert.equal(node_groups.find((group) => group.name === 'to-pause').paused.reason, 'the disk is full')
 })

@@ -161,5 +161,5 @@ scenario('a retried run links to its retry, and a second bulk retry skips it', a
   await sees(`Retried by ${retry}`, page.locator('tbody'))
   await page.goto(`/jobs/${id}?open=${run}`)
   await click(retry, page.locator('.run .run-details'))
-  await page.waitForURL((url) => url.searchParams.get('open') === retry)
+  await page.waitForURL((url) => url.pathname === `/jobs/${retry.replace('/', '/runs/')}`)
 })

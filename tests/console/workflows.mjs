@@ -62,7 +62,7 @@ scenario('a workflow shows its graph, its critical path and each step, and conti
   await click('Open job')
   await page.getByRole('link', { name: /^Nested workflow/ }).waitFor()
   await click(`Workflow run ${id}/0`)
-  await cellOf(page, 'ship', `${id}/0`, 'Succeeded').waitFor()
+  await sees('Succeeded', nodeOf(page, 'ship'))
 })
 
 scenario('the children of a failed fan-out are paged and filtered, and the step is retried, skipped and rerun', async ({ page, click, agree, sees }, call) => {
@@ -174,7 +174,7 @@ scenario('a failed child is named by its step, and is retried only through its w
   // The critical path passes through the blocked step.
   assert.equal(await page.locator('.step-graph .edge.on-path').count(), 2)
   await click('Open job', detailsOf(page, 'broken'))
-  await page.locator('.run-details').waitFor()
+  await page.getByRole('region', { name: 'Attempts' }).waitFor()
   assert.equal(await page.getByRole('button', { name: /^(Retry|Dismiss)/, includeHidden: true }).count(), 0)
   await page.getByRole('heading', { name: /· broken$/, level: 1 }).waitFor()
 
