@@ -17,7 +17,7 @@ const COMMANDS: &Sections = &[
 
 const JOB_COMMANDS: &Sections = &[
     ("Start", "submit* trigger* backfill wait"),
-    ("Inspect", "get* list* schedules* logs* runs* steps checkpoints history export"),
+    ("Inspect", "get* list* schedules* upcoming logs* runs* steps checkpoints history export"),
     ("Resolve", "problems* explain* retry* approvals approve* signal dismiss"),
     ("Change or stop", "update* cancel* suspend* resume* terminate rollback delete bulk"),
 ];
