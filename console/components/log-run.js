@@ -14,14 +14,22 @@ export const runLogFilter = (runId) => ({ 'filter.run_id': runId, 'filter.includ
 /**
  * The end of a run's log. The Job log page has the rest. The log of an active run is streamed if `follows` is set, and polled otherwise,
  * because each stream holds one of the browser's few connections.
- * @param {{runId: string, final: boolean, follows?: boolean, title?: string, class?: string, onLoad?: () => void}} props `onLoad` is
- *   called when a log that is not streamed is first shown
+ * @param {{runId: string, final: boolean, follows?: boolean, title?: string, heading?: string, class?: string,
+ *   onLoad?: () => void}} props `heading` is shown instead of the title; `onLoad` is called when a log that is not streamed is first shown
  */
-export function RunLog({ runId, final, follows, title = t('log.of.run', { id: runId }), class: style = '', onLoad }) {
+export function RunLog({
+  runId,
+  final,
+  follows,
+  title = t('log.of.run', { id: runId }),
+  heading = title,
+  class: style = '',
+  onLoad,
+}) {
   const filter = { ...runLogFilter(runId), ...outputFilter() }
   return html`<section class="run-log ${style}" aria-label=${title}>
     <div class="card-head">
-      <h2>${title}</h2>
+      <h2>${heading}</h2>
       <div class="actions note">
         <${LifecycleToggle} />
         <a href=${`/logs${queryString({ run: runId })}`}>${t('search.log')}</a>

@@ -125,7 +125,7 @@ function RetainedRun({ job, text, run, retries, name, error }) {
       <div>
         <${RunProgress} run=${run} />
         <${RunData} run=${run} kind=${job.spec.kind} class="card" />
-        ${run.state !== 'SKIPPED' && html`<${RunLog} class="card" title=${t('menu.logs')} runId=${id} final=${ended} follows=${true} />`}
+        ${run.state !== 'SKIPPED' && html`<${RunLog} class="card" heading=${t('menu.logs')} runId=${id} final=${ended} follows=${true} />`}
         ${run.attempts?.length > 0 && html`<${Card} title=${t('attempts')}><${Attempts} run=${run} spec=${job.spec} /><//>`}
       </div>
       <div>

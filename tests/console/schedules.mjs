@@ -53,7 +53,7 @@ scenario('a failing job says so, and its alarm and notification link open the ru
   const { id, task } = await submit(call, 'cold-oven', { ...DISTANT, payload: FAILURE })
   const run = await runOnce(call, id)
   const showsRun = async () => {
-    const log = page.getByRole('region', { name: 'Job log' })
+    const log = page.getByRole('region', { name: `Log of run ${run}` })
     await sees('the oven is cold', log)
     await until('the log is in view', async () => (await log.boundingBox()).y < page.viewportSize().height - 20)
     assert.equal(new URL(page.url()).pathname, `/jobs/${run.replace('/', '/runs/')}`)
