@@ -120,7 +120,11 @@ impl RequestRunner {
 
     /// Sends the request, follows the redirects that the job asks for, and returns the last response.
     async fn send(&self, call: &mut Call<'_>) -> JobResult<Response> {
-        self.policy.check(&call.message.url).map_err(JobError::fail)?;
+        let forbidden =
+            |call: &Call<'_>, url: &Url, why| format!("{} is not allowed; {why}", call.shown(url));
+        self.policy
+            .check(&call.message.url)
+            .map_err(|why| JobError::fail(forbidden(call, &call.message.url, why)))?;
         let id =
             signing::call_id(&call.context.link.cluster_id().await, &call.context.checkpoint_key("http"));
         loop {
@@ -136,7 +140,7 @@ impl RequestRunner {
                 return Ok(response);
             };
             if call.message.is_ambiguous_redirect(status) {
-                let (code, target) = (status.as_u16(), without_query(&target));
+                let (code, target) = (status.as_u16(), call.shown(&target));
                 return Err(call.refusal(&format!(
                     "a {code} is followed only for GET and HEAD; change the URL to {target}, or list {code} in \
                      `success` (--success) if the redirect means that the work is done"
@@ -148,7 +152,7 @@ impl RequestRunner {
             if call.redirects == REDIRECTS_MAX {
                 return Err(call.refusal(&format!("a call follows at most {REDIRECTS_MAX} redirects")));
             }
-            self.policy.check(&target).map_err(|why| call.refusal(&why))?;
+            self.policy.check(&target).map_err(|why| call.refusal(&forbidden(call, &target, why)))?;
             call.message.redirect(status, target);
             call.redirects += 1;
         }
@@ -186,7 +190,17 @@ impl<'a> Call<'a> {
 
     /// Returns the method and the URL, without the query. A redirect can put a secret into the path.
     fn describe(&self) -> String {
-        self.message.masked(format!("{} {}", self.message.method, without_query(&self.message.url)))
+        self.message.masked(format!("{} {}", self.message.method, self.shown(&self.message.url)))
+    }
+
+    /// Formats a URL without its user, password, query and fragment, which often hold tokens. Errors reach everyone who gets
+    /// an alert, so a secret request shows no path either.
+    fn shown(&self, url: &Url) -> String {
+        if !url.has_host() || !url.origin().is_tuple() {
+            return format!("a {}: URL", url.scheme());
+        }
+        let path = if self.context.push.secret_payload() { "" } else { url.path() };
+        format!("{}{path}", url.origin().ascii_serialization())
     }
 
     fn elapsed(&self) -> Millis {
@@ -218,13 +232,5 @@ impl<'a> Call<'a> {
         } else {
             anyhow!(why)
         }
-    }
-}
-
-/// Formats a URL without its user, password, query and fragment, which often hold tokens.
-fn without_query(url: &Url) -> String {
-    match url.has_host() && url.origin().is_tuple() {
-        true => format!("{}{}", url.origin().ascii_serialization(), url.path()),
-        false => format!("a {}: URL", url.scheme()),
     }
 }

@@ -8,10 +8,10 @@ use raftsman_domain::FieldError;
 use raftsman_net::http_client::is_localhost;
 use reqwest::Url;
 
+use super::RequestOptions;
 use super::credentials::CredentialHeaders;
 use super::prefix::{UrlPrefix, has_user, may_climb};
 use super::signing::SigningKeys;
-use super::{RequestOptions, without_query};
 
 /// The largest file of credentials or keys. Servers accept no more headers than this.
 const FILE_BYTES_MAX: u64 = 64 << 10;
@@ -68,7 +68,7 @@ impl Policy {
                 "start the TaskTracker with an --allow-url that covers it, such as `--allow-url {origin}/`"
             )
         };
-        Err(format!("{} is not allowed; {why}", without_query(url)))
+        Err(why)
     }
 
     pub(super) fn credentials(&self, url: &Url) -> Option<&CredentialHeaders> {

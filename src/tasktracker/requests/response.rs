@@ -11,9 +11,9 @@ use raftsman_protocol::truncate_utf8;
 use reqwest::header::LOCATION;
 use reqwest::{Response, Url};
 
+use super::Call;
 use super::body::{ResponseBody, START_BYTES_MAX};
 use super::clients::Delivery;
-use super::{Call, without_query};
 use crate::http::response::{retry_after, root_cause};
 use crate::{JobError, JobResult};
 
@@ -86,7 +86,7 @@ fn failure(
 ) -> anyhow::Error {
     let status = response.status();
     let is_listed = call.request.lists_for_retry(status.as_u16());
-    let detail = match redirect.map(without_query) {
+    let detail = match redirect.map(|target| call.shown(target)) {
         Some(target) if is_listed => format!("it redirects to {target}"),
         Some(target) => format!("the redirect to {target} needs `follow_redirects` (-L)"),
         None => String::from_utf8_lossy(&body.start).into_owned(),

@@ -66,6 +66,20 @@ async fn status_determines_the_outcome() {
 }
 
 #[tokio::test]
+async fn error_of_a_secret_request_has_no_path() {
+    let server = status_server("location: /moved\r\n").await;
+    for (url, part) in [
+        (server.url("/502"), format!("GET {} returned 502", server.url(""))),
+        (server.url("/302"), format!("the redirect to {} needs", server.url(""))),
+        (server.url("/token").replace("http:", "https:"), format!("{} is not allowed", server.address)),
+    ] {
+        let secret = pb::JobPush { secret_payload: Some(true), ..push() };
+        let outcome = run(&server.runner(), secret, json!({ "url": url })).await;
+        assert!(outcome.error.contains(&part), "{}", outcome.error);
+    }
+}
+
+#[tokio::test]
 async fn retry_after_sets_a_positive_delay_up_to_a_day() {
     for (header, status, seconds) in [
         ("retry-after: 7\r\n", "/429", Some(7)),
