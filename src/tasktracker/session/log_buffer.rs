@@ -202,7 +202,8 @@ mod tests {
         let mut messages = 0;
         while let Some(message) = lines.next_message(&BTreeSet::new(), 0) {
             messages += 1;
-            assert!(message.executions.len() <= MESSAGE_BYTES_MAX / (8 << 10) + 1);
+            let bytes: usize = message.executions.iter().map(|batch| size_of_lines(&batch.lines)).sum();
+            assert!(bytes <= MESSAGE_BYTES_MAX + cost(&line(1, 8 << 10)));
         }
         assert!(messages > 10, "{messages}");
     }

@@ -36,22 +36,31 @@ pub(crate) fn page(
     // The lines of one run are in order already.
     let is_sorted = matches!(scope, LogScope::Run(_)) && cursor.returned.is_none();
     let found = read(cursor.block.clone(), if is_sorted { limit } else { BLOCK_LINES.max(limit) })?;
-    let mut lines = found.rows;
-    lines.sort_by_key(|line| Reverse(line.view.at));
-    let count_at = |at: Timestamp| lines.iter().filter(move |line| line.view.at == at).count();
-    let skipped = cursor.returned.map_or(0, |(at, returned)| {
-        lines.partition_point(|line| line.view.at > at) + returned.min(count_at(at))
+    let mut lines = with_times(found.rows);
+    lines.sort_by_key(|(at, _)| Reverse(*at));
+    let count_at = |lines: &[(Timestamp, LogLine)], time| lines.iter().filter(|(at, _)| *at == time).count();
+    let skipped = cursor.returned.map_or(0, |(last, returned)| {
+        lines.partition_point(|(at, _)| *at > last) + returned.min(count_at(&lines, last))
     });
     let end = (skipped + limit).min(lines.len());
     let next = if end < lines.len() {
-        let last = lines[end - 1].view.at;
-        let returned = lines[..end].iter().filter(|line| line.view.at == last).count();
-        Some(NewestFirstCursor { block: cursor.block, returned: Some((last, returned)) })
+        let (last, _) = lines[end - 1];
+        Some(NewestFirstCursor { block: cursor.block, returned: Some((last, count_at(&lines[..end], last))) })
     } else {
         found.next.map(|block| NewestFirstCursor { block: Some(block), returned: None })
     };
-    lines.truncate(end);
-    Ok(Page { rows: lines.split_off(skipped), next })
+    Ok(Page { rows: lines.drain(skipped..end).map(|(_, line)| line).collect(), next })
+}
+
+/// Returns the times by which the lines are sorted. They keep the order within a run, in which a worker's note about
+/// dropped output is newer than the lines that follow it.
+fn with_times(lines: Vec<LogLine>) -> Vec<(Timestamp, LogLine)> {
+    let mut timed = Vec::<(Timestamp, LogLine)>::with_capacity(lines.len());
+    for line in lines {
+        let previous = timed.last().filter(|(_, previous)| previous.view.run == line.view.run);
+        timed.push((previous.map_or(line.view.at, |(at, _)| line.view.at.min(*at)), line));
+    }
+    timed
 }
 
 /// Formats the cursor as the block's start, then `|` and the returned part of the block.
@@ -87,10 +96,10 @@ mod tests {
 
     use super::*;
 
-    fn line(at: u64) -> LogLine {
+    fn line((number, at): (usize, &u64)) -> LogLine {
         let view = LogView {
-            at: Timestamp::from_millis(at),
-            run: "42.0/0".parse().expect("the run id is valid"),
+            at: Timestamp::from_millis(*at),
+            run: format!("42.0/{number}").parse().expect("the run id is valid"),
             execution: None,
             tracker: None,
             position: None,
@@ -107,7 +116,7 @@ mod tests {
         loop {
             let read = |from: Option<LogCursor>, _| {
                 let next = from.is_none().then(|| second.clone());
-                let rows = blocks[usize::from(from.is_some())].iter().map(|at| line(*at)).collect();
+                let rows = blocks[usize::from(from.is_some())].iter().enumerate().map(line).collect();
                 Ok(Page { rows, next })
             };
             let page = page(cursor, LogScope::All, limit, read).expect("the read succeeds");
@@ -116,6 +125,14 @@ mod tests {
             cursor = next.to_string().parse().expect("a printed cursor can be parsed");
             assert_eq!(cursor, next);
         }
+    }
+
+    #[test]
+    fn lines_of_one_run_keep_their_order() {
+        let rows = [(0, &50), (0, &70), (0, &10), (1, &60)].map(line).to_vec();
+        let read = |_, _| Ok(Page { rows, next: None });
+        let page = page(NewestFirstCursor::default(), LogScope::All, 9, read).expect("the read succeeds");
+        assert_eq!(Vec::from_iter(page.rows.iter().map(|line| line.view.at.as_millis())), [60, 50, 70, 10]);
     }
 
     #[test]

@@ -216,3 +216,6 @@ impl FromStr for MergeCursor {
         Ok(MergeCursor { key, marks: parts.take(MARKS_MAX).map(mark).collect::<Option<_>>().ok_or(())? })
     }
 }
+
+#[cfg(test)]
+mod tests;
