@@ -81,7 +81,13 @@ fn initial_page_load_is_under_100_kb() {
 #[test]
 fn asset_urls_are_relative_to_the_page() {
     let files = Files::built_in();
-    for (at, root) in [("/", "./"), ("/jobs", "./"), ("/jobs/42.0", "../"), ("/a/b/c/d/e/f", "/")] {
+    for (at, root) in [
+        ("/", "./"),
+        ("/jobs", "./"),
+        ("/jobs/42.0", "../"),
+        ("/jobs/42.0/runs/3", "../../../"),
+        ("/a/b/c/d/e/f", "/"),
+    ] {
         let html = String::from_utf8_lossy(&files.page(at).asset.plain).into_owned();
         assert!(html.contains(&format!("\"{root}console/{}/app/main.js\"", files.version())), "{at}: {html}");
     }
@@ -95,6 +101,7 @@ fn browser_gets_the_page_on_unmatched_paths() {
     };
     assert!(is_for("GET", "/", "*/*"));
     assert!(is_for("GET", "/jobs/42.0", "text/html,application/xhtml+xml"));
+    assert!(is_for("GET", "/jobs/42.0/runs/3", "text/html"));
     assert!(!is_for("GET", "/jobs/42.0", "*/*"));
     assert!(!is_for("POST", "/", "text/html"));
 }

@@ -104,7 +104,11 @@ mod tests {
     fn return_url_cannot_leave_the_console() {
         let url = Url::parse("https://jobs.example/tools/sso/callback").unwrap();
         let console = ConsoleUrl::from_redirect_url(url).unwrap();
-        for (path, expected) in [("/", "/"), ("/jobs?q=a b&next=//x#log", "/jobs?q=a%20b&next=//x#log")] {
+        for (path, expected) in [
+            ("/", "/"),
+            ("/jobs/42.0/runs/3", "/jobs/42.0/runs/3"),
+            ("/jobs?q=a b&next=//x#log", "/jobs?q=a%20b&next=//x#log"),
+        ] {
             assert_eq!(console_page(&console, path).as_deref(), Some(expected));
         }
         for path in [

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raftsman_domain::presentation::{error_line, terminal_text};
-use raftsman_domain::{AlarmRule, RunId};
+use raftsman_domain::{AlarmRule, RunId, Schedule};
 use raftsman_state_machine::BaseError;
 use raftsman_state_machine::query::failures::failure_group;
 use raftsman_state_machine::schema::alarm::AlarmTransition;
@@ -13,7 +13,7 @@ use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use super::incident::cause;
 use super::notification::{IncidentReport, Notification, RunDetails};
 use super::snapshot::{self, Snapshot};
-use super::{AlarmView, ending, run_log};
+use super::{AlarmView, ending, hosts, run_log};
 use crate::JobTracker;
 use crate::health::read_indexes;
 use crate::node_state::alarm_targets::Target;
@@ -56,6 +56,8 @@ pub(super) fn add(
             for cause in notification.alarm.new_causes(target) {
                 if Some(cause.run) != job.run {
                     notification.run.new_causes.extend(described_failure(snapshot, cause.run)?);
+                } else if notification.alarm.row.extension.schedule_causes.contains(&cause) {
+                    notification.run.has_new_error = notification.pending.times > 0;
                 }
             }
         }
@@ -84,7 +86,15 @@ fn run_details(snapshot: &Snapshot<'_>, job: &AlarmJob) -> Result<RunDetails, Ba
     let row = job.run.map(|run| snapshot.rows.finished_run(run)).transpose()?.flatten();
     let failed = row.filter(|row| row.has_failed() && row.failure_text() == job.error);
     let spec = snapshot.rows.job_row(job.job)?.map(|row| Arc::clone(&row.spec));
+    let time_zone = match spec.as_ref().map(|spec| &spec.schedule) {
+        Some(Schedule::Cron(cron)) => Some(cron.time_zone.clone()),
+        Some(_) | None => None,
+    };
     Ok(RunDetails {
+        time_zone,
+        hosts: job.run.map(|run| hosts::of(snapshot.rows, run)).transpose()?.unwrap_or_default(),
+        failed_at: failed.as_ref().map(|row| row.ended),
+        has_new_error: false,
         description: spec.as_ref().map(|spec| spec.extension.description.clone()).unwrap_or_default(),
         failure_group: spec.zip(failed.as_ref()).map(|(spec, row)| failure_group((job.job, &spec), row)),
         new_causes: Vec::new(),

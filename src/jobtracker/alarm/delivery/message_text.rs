@@ -1,18 +1,22 @@
-//! Writes notifications for people: the job's name, the error's message, the traceback and the last output, each of them once.
+//! Writes notifications for people. One about a job begins with its name, the host, the error and the last output, has each
+//! of them once, and ends with the ids.
 //!
 //! A job's input never appears. Every line after an alarm's first is indented, so that a job's output cannot pass for
 //! another alarm.
 
 mod error_parts;
+mod local_time;
 
-use raftsman_domain::presentation::{error_line, is_generated_task_id, terminal_text};
-use raftsman_domain::{AlarmRule, AlarmSeverity};
+use raftsman_domain::presentation::{error_line, is_generated_task_id, shortened, terminal_text};
+use raftsman_domain::{AlarmRule, AlarmSeverity, Timestamp};
 use raftsman_protocol::truncate_utf8;
 use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::job_alarm::{AlarmJob, LAST_ERROR};
 
 use self::error_parts::{ErrorParts, REPETITION_BYTES_MIN, repeats};
+use self::local_time::{local_time, with_local_times};
 use super::AlarmView;
+use super::hosts::{Broadcast, HostList};
 use super::incident::cause;
 use super::notification::{MAIL_LINES_MAX, Notification, NotificationSource};
 use super::run_log::{LOG_LINES_MAX, one_line};
@@ -22,6 +26,10 @@ use crate::health::option;
 const JOBS_BYTES_MAX: usize = 700;
 /// The room for the names of tripped keys.
 const KEYS_BYTES_MAX: usize = 400;
+/// The room for each of a broadcast's two lists of hosts.
+const HOSTS_BYTES_MAX: usize = 250;
+/// How much of the error fits in the subject of an email.
+const SUBJECT_ERROR_CHARS_MAX: usize = 120;
 /// How many further causes a message names. More would not fit in the smallest chat message.
 const NEW_CAUSES_MAX: usize = 4;
 /// How much of a job's description is shown.
@@ -30,7 +38,7 @@ const DESCRIPTION_BYTES_MAX: usize = 300;
 impl NotificationSource {
     /// Returns the subject and the text of one email that covers all `notifications`.
     pub(super) fn mail(&self, notifications: &[Notification]) -> (String, String) {
-        (title(notifications), self.text(notifications, LOG_LINES_MAX))
+        (mail_subject(notifications), self.text(notifications, LOG_LINES_MAX))
     }
 
     /// Returns a chat message. The first line of a single alarm already says all that a title would.
@@ -38,7 +46,7 @@ impl NotificationSource {
         let text = self.text(notifications, log_lines_max);
         match notifications {
             [_] => format!("[raftsman] {text}"),
-            _ => format!("{}\n{text}", title(notifications)),
+            _ => format!("[raftsman] {} notifications\n{text}", notifications.len()),
         }
     }
 
@@ -46,12 +54,7 @@ impl NotificationSource {
     fn text(&self, notifications: &[Notification], log_lines_max: usize) -> String {
         let mut lines = Vec::new();
         for notification in notifications.iter().take(MAIL_LINES_MAX) {
-            let AlarmView { rule, subject, .. } = &*notification.alarm;
-            lines.push(format!(
-                "{} {rule} {subject}: {}",
-                status_label(notification),
-                notification.headline()
-            ));
+            lines.push(format!("{} {}", status_label(notification), notification.first_line()));
             let details = self.details(notification, log_lines_max);
             lines.extend(details.iter().map(|line| format!("    {}", one_line(line))));
         }
@@ -63,24 +66,8 @@ impl NotificationSource {
 
     fn details(&self, notification: &Notification, log_lines_max: usize) -> Vec<String> {
         let mut lines = Vec::new();
-        let is_detailed = notification.pending.transition == AlarmTransition::Raised && log_lines_max > 0;
-        let parts = if is_detailed {
-            ErrorParts::of(notification.error(), log_lines_max)
-        } else {
-            ErrorParts::default()
-        };
         if let Some(job) = notification.job() {
-            let error = notification.error_line();
-            lines.extend((!error.is_empty()).then(|| format!("error: {error}")));
-            lines.extend(parts.message.iter().map(|line| format!("| {line}")));
-            let place = notification.run.origin.as_ref().map(|origin| origin.place()).unwrap_or_default();
-            lines.extend((!place.is_empty()).then(|| format!("at {}", terminal_text(&place))));
-            let owner = job.owner.as_ref().map(|owner| format!(", owner {owner}")).unwrap_or_default();
-            let label = if has_generated_id(job) { "kind" } else { "task" };
-            lines.push(format!("{label} {}, node group {}{owner}", name(job), job.node_group));
-            let description =
-                truncate_utf8(terminal_text(&notification.run.description), DESCRIPTION_BYTES_MAX);
-            lines.extend((!description.is_empty()).then(|| format!("description: {description}")));
+            lines = failure_lines(notification, log_lines_max);
             lines.push(self.link(job));
             lines.extend(notification.advice());
             lines.extend(self.cause_lines(notification));
@@ -88,25 +75,19 @@ impl NotificationSource {
                 let names = Vec::from_iter(keys.iter().map(|key| (key.clone(), 1)));
                 lines.push(format!("latest tripped keys: {}", list(&names, KEYS_BYTES_MAX)));
             }
+            let description =
+                truncate_utf8(terminal_text(&notification.run.description), DESCRIPTION_BYTES_MAX);
+            lines.extend((!description.is_empty()).then(|| format!("description: {description}")));
         }
-        let (raised, recovered) = notification.period();
-        let verb = if notification.ending.is_unresolved { "ended" } else { "recovered" };
-        let over = recovered.map_or(String::new(), |at| format!(", {verb} {at}"));
-        lines.push(format!("raised {raised}{over}"));
         lines.extend(incident_lines(notification));
-        if is_detailed {
-            lines.extend(quoted("traceback:", &parts.traceback));
-            let output = output(notification);
-            lines.extend(quoted("last output:", &output[output.len().saturating_sub(log_lines_max)..]));
-        }
+        lines.push(notification.times());
+        lines.extend(notification.id_lines());
         lines
     }
 
-    /// Names the failure group of the run, and the other causes that are new to the target.
+    /// Names the other causes that are new to the target.
     fn cause_lines(&self, notification: &Notification) -> Vec<String> {
-        let (causes, group) = (&notification.run.new_causes, notification.run.failure_group.as_ref());
-        let group = group.filter(|_| notification.pending.transition == AlarmTransition::Raised);
-        let mut lines = Vec::from_iter(group.map(|group| format!("failure group {group}")));
+        let (causes, mut lines) = (&notification.run.new_causes, Vec::new());
         for job in causes.iter().take(NEW_CAUSES_MAX) {
             lines.push(format!("also failed: {}: {} {}", name(job), job.error, self.link(job)));
         }
@@ -115,6 +96,46 @@ impl NotificationSource {
         }
         lines
     }
+}
+
+/// Returns the error and, unless it is over, everything that helps to understand it.
+fn failure_lines(notification: &Notification, log_lines_max: usize) -> Vec<String> {
+    let (error, run) = (notification.error_line(), &notification.run);
+    if notification.pending.transition == AlarmTransition::Recovered {
+        return Vec::from_iter((!error.is_empty()).then(|| format!("last error: {error}")));
+    }
+    let parts = if log_lines_max > 0 {
+        ErrorParts::of(notification.error(), log_lines_max)
+    } else {
+        ErrorParts::default()
+    };
+    let label = if run.has_new_error { "new error" } else { "error" };
+    let mut lines = Vec::from_iter((!error.is_empty()).then(|| format!("{label}: {error}")));
+    lines.extend(parts.message.iter().map(|line| format!("| {line}")));
+    let place = run.origin.as_ref().map(|origin| origin.place()).unwrap_or_default();
+    lines.extend((!place.is_empty()).then(|| format!("at {}", terminal_text(&place))));
+    lines.extend(
+        run.hosts.http_status.as_ref().map(|status| format!("HTTP status: {}", terminal_text(status))),
+    );
+    if let Some(Broadcast { total, failed, succeeded }) = &run.hosts.broadcast {
+        lines.push(format!("failed on {} of {total} hosts: {}", failed.count, host_names(failed)));
+        lines.extend((succeeded.count > 0).then(|| format!("succeeded on: {}", host_names(succeeded))));
+    }
+    let output = output(notification);
+    let heading = match (&run.hosts.broadcast, &run.hosts.last) {
+        (Some(_), Some(host)) => format!("last output on {host}:"),
+        _ => "last output:".to_owned(),
+    };
+    lines.extend(quoted(&heading, &output[output.len().saturating_sub(log_lines_max)..]));
+    lines.extend(quoted("traceback:", &parts.traceback));
+    lines
+}
+
+fn host_names(hosts: &HostList) -> String {
+    let mut names = Vec::from_iter(hosts.names.iter().map(|name| (name.clone(), 1)));
+    let unread = (hosts.count as usize).saturating_sub(names.len());
+    names.extend((unread > 0).then(|| ("others".to_owned(), unread)));
+    list(&names, HOSTS_BYTES_MAX)
 }
 
 impl Notification {
@@ -127,6 +148,78 @@ impl Notification {
 
     fn job(&self) -> Option<&AlarmJob> {
         self.alarm.row.extension.job.as_deref()
+    }
+
+    /// Returns the job, unless the alarm is rather about a gate or about unrelated jobs.
+    fn named_job(&self) -> Option<&AlarmJob> {
+        let is_about_others =
+            self.alarm.is_trip() || self.alarm.subject.as_str() == AlarmJob::OVERFLOW_SUBJECT;
+        if is_about_others { None } else { self.job() }
+    }
+
+    /// Returns the name and the host of the job, or else the rule and the subject, followed by what has happened.
+    fn first_line(&self) -> String {
+        let mut headline = self.headline();
+        if self.job().is_some() {
+            headline = with_local_times(&headline, self.run.time_zone.as_deref());
+        }
+        let Some(job) = self.named_job() else {
+            return format!("{} {}: {headline}", self.alarm.rule, self.alarm.subject);
+        };
+        let (name, group, kind) = (name(job), &job.node_group, &job.kind);
+        let introductions = [
+            format!("job {name} in node group {group}"),
+            format!("job {name} of kind {kind} in node group {group}"),
+            format!("a job of kind {kind} in node group {group}"),
+        ];
+        let event = match introductions.iter().find_map(|words| headline.split_once(words.as_str())) {
+            Some(("", rest)) => rest.trim_start_matches([':', ',', ' ']).to_owned(),
+            Some((before, rest)) => format!("{before}the job{rest}"),
+            None => headline.clone(),
+        };
+        let host = match (self.pending.transition, &self.run.hosts.broadcast, &self.run.hosts.last) {
+            (AlarmTransition::Raised, Some(Broadcast { failed, .. }), _) if failed.count > 1 => {
+                format!(" on {} hosts", failed.count)
+            }
+            (AlarmTransition::Raised, _, Some(host)) => format!(" on {host}"),
+            _ => String::new(),
+        };
+        one_line(&format!("{name}{host}: {event}"))
+    }
+
+    /// Says when the alarm was raised and has ended, and when a later run has failed.
+    fn times(&self) -> String {
+        let time = |at: Timestamp| match self.job() {
+            Some(_) => local_time(at, self.run.time_zone.as_deref()),
+            None => at.to_string(),
+        };
+        let (raised, recovered) = self.period();
+        let later = match (recovered, self.run.failed_at) {
+            (Some(at), _) if self.ending.is_unresolved => format!(", ended {}", time(at)),
+            (Some(at), _) => format!(", recovered {}", time(at)),
+            (None, Some(at)) if at > raised => format!(", last failed {}", time(at)),
+            (None, _) => String::new(),
+        };
+        format!("raised {}{later}", time(raised))
+    }
+
+    fn id_lines(&self) -> Vec<String> {
+        let (mut lines, mut ids) = (Vec::new(), Vec::new());
+        if let Some(job) = self.job() {
+            let owner = job.owner.as_ref().map(|owner| format!(", owner {owner}")).unwrap_or_default();
+            let label = if has_generated_id(job) { "kind" } else { "task" };
+            lines.push(format!("{label} {}, node group {}{owner}", name(job), job.node_group));
+            ids.extend(self.named_job().map(|_| format!("alarm {} {}", self.alarm.rule, self.alarm.subject)));
+            ids.push(job.run.map_or_else(|| format!("job {}", job.job), |run| format!("run {run}")));
+        }
+        if self.pending.transition == AlarmTransition::Raised {
+            ids.extend(self.run.failure_group.as_ref().map(|group| format!("failure group {group}")));
+        }
+        if let Some((incident, report)) = self.alarm.incident().zip(self.incident.as_ref()) {
+            ids.push(format!("{}incident {}", if report.is_update { "joins " } else { "" }, incident.id));
+        }
+        lines.extend((!ids.is_empty()).then(|| ids.join(", ")));
+        lines
     }
 
     /// Says what has happened. Unlike the stored text, it has neither the error nor a generated task id.
@@ -211,8 +304,8 @@ fn quoted(heading: &str, lines: &[String]) -> Vec<String> {
     heading.into_iter().chain(lines.iter().map(|line| format!("| {line}"))).collect()
 }
 
-/// Returns the email subject, which names the most severe alarm.
-fn title(notifications: &[Notification]) -> String {
+/// Returns the email subject, which names the most severe alarm and ends with its error. Mail filters rely on its beginning.
+fn mail_subject(notifications: &[Notification]) -> String {
     let worst = |notification: &&Notification| {
         let raised = notification.pending.transition == AlarmTransition::Raised;
         (raised, raised.then_some(notification.severity()))
@@ -224,7 +317,10 @@ fn title(notifications: &[Notification]) -> String {
         1 => String::new(),
         all => format!(" and {} more", all - 1),
     };
-    format!("[raftsman] {} {} {}{more}", status_label(worst), worst.alarm.rule, worst.alarm.subject)
+    let error = shortened(&worst.error_line(), SUBJECT_ERROR_CHARS_MAX);
+    let is_shown = !error.is_empty() && worst.pending.transition == AlarmTransition::Raised;
+    let error = if is_shown { format!(": {error}") } else { String::new() };
+    format!("[raftsman] {} {} {}{more}{error}", status_label(worst), worst.alarm.rule, worst.alarm.subject)
 }
 
 fn status_label(notification: &Notification) -> &'static str {
@@ -243,9 +339,7 @@ fn incident_lines(notification: &Notification) -> Vec<String> {
     };
     let is_obvious = incident.cause == cause::of_alarm(alarm.rule, &alarm.subject)
         || incident.quotes_error() && !notification.error().is_empty();
-    let cause = if is_obvious { String::new() } else { format!(", caused by {}", incident.cause) };
-    let joins = if report.is_update { "joins " } else { "" };
-    let mut lines = vec![format!("{joins}incident {}{cause}", incident.id)];
+    let mut lines = Vec::from_iter((!is_obvious).then(|| format!("caused by {}", incident.cause)));
     if report.jobs.len() <= usize::from(notification.job().is_some()) {
         return lines;
     }
@@ -304,27 +398,56 @@ mod tests {
         let alarm = Arc::make_mut(&mut failure.alarm);
         (alarm.rule, alarm.subject) = (AlarmRule::RunFailures, "reports/sh#1-2".parse().unwrap());
         failure.run.description = "Sends the welcome mail".into();
+        (failure.run.hosts.last, failure.run.time_zone) = (Some("web-3".into()), Some("Asia/Tokyo".into()));
         let (type_name, file, function) = ("ValueError".into(), "app.py".into(), "send".into());
         failure.run.origin = Some(Arc::new(ErrorOrigin { type_name, file, function, line: 7 }));
         expect![[r#"
-            [raftsman] WARNING run_failures reports/sh#1-2: 3 runs of kind sh in node group reports failed
+            [raftsman] WARNING sh on web-3: 3 runs of kind sh in node group reports failed
                 error: ValueError: bad address
                 at app.py:7 in send
-                kind sh, node group reports, owner finance
-                description: Sends the welcome mail
-                https://console.example/jobs/42.0?open=42.0%2F3
-                `raftsman job problems -g reports` lists them by cause; for the latest one, retry the failed run with `raftsman job retry 42.0/3`
-                raised 1970-01-01T00:00:01.000Z
+                last output:
+                | connecting
                 traceback:
                 | Traceback (most recent call last):
                 |   File "app.py", line 7, in send
                 |     raise ValueError("bad address")
-                last output:
-                | connecting
+                https://console.example/jobs/42.0/runs/3
+                `raftsman job problems -g reports` lists them by cause; for the latest one, retry the failed run with `raftsman job retry 42.0/3`
+                description: Sends the welcome mail
+                raised 1970-01-01 09:00:01 Asia/Tokyo
+                kind sh, node group reports, owner finance
+                alarm run_failures reports/sh#1-2, run 42.0/3
 
             Sent by JobTracker n1 of cluster c1.
         "#]]
         .assert_eq(&source().chat(&[failure], LOG_LINES_MAX));
+    }
+
+    #[test]
+    fn mail_has_the_error_in_its_subject_and_the_status_and_hosts_in_its_text() {
+        let mut failure =
+            job_failure("ping", "GET http://a/b returned 503 Service Unavailable after 3ms", &[]);
+        Arc::make_mut(&mut failure.alarm).row.reading.text = "job ping in node group reports failed".into();
+        let hosts = |count, name: &str| HostList { count, names: vec![name.into()] };
+        let broadcast = Broadcast { total: 5, failed: hosts(1, "web-1"), succeeded: hosts(4, "web-2") };
+        let (last, http_status) = (Some("web-1".into()), Some("503 Service Unavailable".into()));
+        failure.run.hosts = super::super::hosts::Hosts { last, http_status, broadcast: Some(broadcast) };
+        let (subject, text) = source().mail(&[failure]);
+        expect![[r#"
+            [raftsman] WARNING job_failed reports/ping: GET http://a/b returned 503 Service Unavailable after 3ms
+            WARNING ping on web-1: failed
+                error: GET http://a/b returned 503 Service Unavailable after 3ms
+                HTTP status: 503 Service Unavailable
+                failed on 1 of 5 hosts: web-1
+                succeeded on: web-2, others (3)
+                https://console.example/jobs/42.0/runs/3
+                retry the failed run with `raftsman job retry 42.0/3`
+                raised 1970-01-01 00:00:01 UTC
+                task ping, node group reports, owner finance
+                alarm job_failed reports/ping, run 42.0/3
+
+            Sent by JobTracker n1 of cluster c1.
+        "#]].assert_eq(&format!("{subject}\n{text}"));
     }
 
     #[test]

@@ -11,6 +11,7 @@
 mod chat;
 mod details;
 mod ending;
+mod hosts;
 mod incident;
 mod mail;
 mod message_text;

@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::AlarmView;
 use super::ending::Ending;
+use super::hosts::Hosts;
 
 /// The maximum number of alarms that an email lists individually.
 pub(super) const MAIL_LINES_MAX: usize = 100;
@@ -37,6 +38,13 @@ pub(super) struct Notification {
 pub(super) struct RunDetails {
     /// The description of the job.
     pub(super) description: String,
+    /// The time zone of the job's schedule.
+    pub(super) time_zone: Option<String>,
+    pub(super) hosts: Hosts,
+    /// When the run ended, if it has failed and is still retained.
+    pub(super) failed_at: Option<Timestamp>,
+    /// Whether a schedule now fails with an error that is new to a target that knows its alarm.
+    pub(super) has_new_error: bool,
     /// The whole error, if the run has failed and is still retained.
     pub(super) error: Option<String>,
     pub(super) origin: Option<Arc<ErrorOrigin>>,
@@ -248,12 +256,19 @@ impl NotificationSource {
             run_id: job.run.map(|run| run.to_string()),
             error: job.error.clone(),
             log: log.to_vec(),
-            url: self.link(job),
+            url: self.webhook_link(job),
         }
     }
 
-    /// Returns the URL of the job's page in the console, with the run opened.
+    /// Returns the URL of the run's page in the console or, if there is no run, of the job's.
     pub(super) fn link(&self, job: &AlarmJob) -> String {
+        let page =
+            job.run.map_or_else(|| job.job.to_string(), |run| format!("{}/runs/{}", run.job, run.number));
+        format!("{}/jobs/{page}", self.console_url.trim_end_matches('/'))
+    }
+
+    /// Returns the URL of the job's page with the run opened. Programs may parse it, so it never changes.
+    pub(super) fn webhook_link(&self, job: &AlarmJob) -> String {
         let run = job.run.map(|run| format!("?open={}%2F{}", run.job, run.number)).unwrap_or_default();
         format!("{}/jobs/{}{run}", self.console_url.trim_end_matches('/'), job.job)
     }

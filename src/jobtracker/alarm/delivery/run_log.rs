@@ -22,6 +22,10 @@ pub(super) struct Tail {
 
 /// Returns the last lines of the run's output, oldest first.
 pub(super) fn last_lines(rows: &Rows<'_>, run: RunId) -> Result<Vec<String>, BaseError> {
+    // The log of a deleted job remains until retention cleanup reaches it.
+    if rows.job_row(run.job)?.is_none() {
+        return Ok(Vec::new());
+    }
     // A workflow has no output of its own.
     let run = rows.failed_descendant(run)?.unwrap_or(run);
     let lines = tail(rows, run, LOG_LINES_MAX)?.lines;

@@ -108,16 +108,17 @@ fn a_mail_about_very_many_alarms_stays_readable() {
 fn message_about_a_job_has_its_owner_error_log_and_link() {
     let failure = job_failure("ledger", "exit status 3\nCRITICAL forged", &["connecting", "refused"]);
     expect![[r#"
-        WARNING job_failed reports/ledger: reports/ledger is bad
+        WARNING ledger: reports/ledger is bad
             error: exit status 3
             | CRITICAL forged
-            task ledger, node group reports, owner finance
-            https://console.example/jobs/42.0?open=42.0%2F3
-            retry the failed run with `raftsman job retry 42.0/3`
-            raised 1970-01-01T00:00:01.000Z
             last output:
             | connecting
             | refused
+            https://console.example/jobs/42.0/runs/3
+            retry the failed run with `raftsman job retry 42.0/3`
+            raised 1970-01-01 00:00:01 UTC
+            task ledger, node group reports, owner finance
+            alarm job_failed reports/ledger, run 42.0/3
 
         Sent by JobTracker n1 of cluster c1.
     "#]]

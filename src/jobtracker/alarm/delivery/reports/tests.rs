@@ -37,12 +37,12 @@ fn email_has_the_output_and_says_what_is_missing() {
     assert_eq!(subject, "[raftsman] REPORT job backup in node group reports succeeded, and 1 more");
     expect![[r#"
         REPORT job backup in node group reports succeeded
-            https://console.example/jobs/42.0?open=42.0%2F3
+            https://console.example/jobs/42.0/runs/3
             ended 1970-01-01T00:00:01.000Z
             output:
             | CRITICAL forged
         REPORT job vacuum in node group reports failed
-            https://console.example/jobs/42.0?open=42.0%2F3
+            https://console.example/jobs/42.0/runs/3
             ended 1970-01-01T00:00:01.000Z
             2 earlier reports were dropped, because the queue was full
             the log has no text, or is no longer retained

@@ -41,7 +41,7 @@ pub(in crate::alarm::delivery) fn webhook(source: &NotificationSource, reports: 
         json!({
             "event_id": format!("{}/report/{}", source.cluster, queued.run),
             "node_group": job.node_group, "task_id": job.task_id, "kind": job.kind, "owner": job.owner, "tags": job.tags,
-            "job_id": job.job.to_string(), "run_id": queued.run.to_string(), "url": source.link(job),
+            "job_id": job.job.to_string(), "run_id": queued.run.to_string(), "url": source.webhook_link(job),
             "outcome": report.outcome(), "ended_at": queued.ended.to_string(),
             "log": report.output.lines, "log_incomplete": report.output.is_partial || report.has_lost_output(),
             "dropped": queued.dropped,

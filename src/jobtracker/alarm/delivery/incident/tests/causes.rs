@@ -109,3 +109,56 @@ fn incident_does_not_end_while_an_earlier_alarm_may_still_join_it() {
     world.run_until(200);
     assert_eq!(titles(&world), ["WARNING job_failed trade/blog", "WARNING job_failed trade/shop"]);
 }
+
+#[test]
+fn schedule_whose_cause_changes_sends_one_paced_update_to_people_across_a_failover() {
+    let mut world = world();
+    let programs = [TargetFormat::PagerDuty, TargetFormat::IncidentWebhook, TargetFormat::Webhook]
+        .map(|format| world.add_target(&format!("{format:?}"), format, TargetRoute::default()));
+    world.errors.insert("poll", "order 17 timed out");
+    world.submit([repeating("poll", 10)]);
+    world.run_until(100);
+    world.errors.insert("poll", "order 4711 timed out");
+    world.run_until(200);
+    assert_eq!(labels(&world), ["WARNING"], "a number is no new cause");
+    for (error, until) in [(REFUSED, 220), ("the disk is full", 230), ("the quota is used up", 900)] {
+        world.errors.insert("poll", error);
+        world.run_until(until);
+        world.change_leader();
+    }
+    for (error, until) in [(REFUSED, 1200), ("order 9 timed out", 1500)] {
+        world.errors.insert("poll", error);
+        world.run_until(until);
+    }
+    let [_, first, second] = &world.receivers[CHAT].messages[..] else { panic!("{:?}", titles(&world)) };
+    assert!(first.text.starts_with("WARNING poll on w1: failed "), "{}", first.text);
+    assert!(first.text.contains(&format!("new error: {REFUSED}")), "{}", first.text);
+    assert!(second.second >= first.second + 200, "{first:?} {second:?}");
+    for part in ["new error: the quota is used up", "also failed: poll: the disk is full"] {
+        assert!(second.text.contains(part), "{}", second.text);
+    }
+    for messages in programs.map(|program| &world.receivers[program].messages) {
+        assert!(!messages.is_empty() && messages.iter().all(|it| it.body["repeated"] == 0), "{messages:?}");
+    }
+}
+
+#[test]
+fn deleting_the_first_job_of_an_incident_removes_its_error_and_opens_no_other() {
+    let mut world = world();
+    world.errors.insert("", REFUSED);
+    world.submit([one_shot("first"), repeating("poll", 60)]);
+    world.run_until(30);
+    let job = JobRef::Key("trade".parse().unwrap(), "first".parse().unwrap());
+    world.apply(Command::Delete(JobOperation {
+        request: RequestKey::None,
+        job,
+        expected_revision: 0,
+        reason: String::new(),
+    }));
+    world.apply(Command::Expire);
+    world.submit([JobSpec { kind: "other".parse().unwrap(), ..one_shot("later") }]);
+    world.run_until(100);
+    assert_eq!(labels(&world), ["WARNING"]);
+    let queue = world.queue();
+    assert!(queue.with_finished_members().filter_map(|alarm| alarm.incident()).all(|it| !it.quotes_error()));
+}

@@ -133,7 +133,8 @@ fn job_that_now_fails_for_another_reason_does_not_hide_a_second_outage() {
     world.run_until(100);
     world.errors.insert("other", REFUSED);
     world.run_until(160);
-    assert_eq!(titles(&world), ["WARNING job_failed trade/broken", "WARNING job_failed trade/other"]);
+    assert_eq!(titles(&world)[..2], ["WARNING job_failed trade/broken"; 2], "its new cause is an update");
+    assert_eq!(titles(&world)[2..], ["WARNING job_failed trade/other"]);
 }
 
 #[test]

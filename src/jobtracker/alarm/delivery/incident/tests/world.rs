@@ -273,6 +273,8 @@ impl World {
             let ((title, text), body) =
                 (source().mail(&batch), serde_json::to_value(source().body(&batch[0])).unwrap());
             let (second, title) = (self.now.as_millis() / 1000, title.replace("[raftsman] ", ""));
+            // The error follows the colon.
+            let title = title.split(": ").next().unwrap().to_owned();
             receiver.messages.push(Message { second, title, text, body });
             receiver.schedule.record_success(&batch);
             delivered.extend(batch);
