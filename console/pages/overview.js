@@ -199,7 +199,12 @@ export default function Overview() {
         ? html`<${AttentionList} tab=${tab} rows=${tab === 'all' ? all : (found?.approvals?.problems ?? [])} error=${errors[tab]}
             incomplete=${found?.[tab]?.incomplete} isStale=${isStale} isWhole=${isWhole && found?.isWhole}
             isCountCut=${tab === 'all' && found?.all.open_failures_incomplete} />
-          ${tab === 'all' && found && found.all.recovered?.length > 0 && html`<${Recovered} found=${found.all} group=${group} isWhole=${isWhole && found.isWhole} />`}
+          ${
+            tab === 'all' &&
+            found &&
+            found.all.recovered?.length > 0 &&
+            html`<${Recovered} found=${found.all} group=${group} isWhole=${isWhole && found.isWhole} />`
+          }
           <${Activity} />`
         : html`<p class="loading" role="status">${t('attention.loading')}</p>`
     }`
