@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use raftsman::client::{Breaker, Condition, GateLimits, Step, Submit};
 use raftsman::domain::{
-    Backoff, CronSchedule, DstRule, Millis, MisfirePolicy, NotifyPolicy, OnConflict, OnFailure,
-    RepeatSchedule, ReportOn, RetryPolicy, Schedule, Timestamp, When,
+    Backoff, CloseFailures, CronSchedule, DstRule, Millis, MisfirePolicy, NotifyPolicy, OnConflict,
+    OnFailure, RepeatSchedule, ReportOn, RetryPolicy, Schedule, Timestamp, When,
 };
 use raftsman::{JobClient, Retry};
 
@@ -75,7 +75,12 @@ pub(crate) fn all(client: &JobClient, node_group: &str) -> Vec<Submit> {
         job().auto_shards(),
         job().broadcast(),
         job().on_demand(),
-        job().repeat(HOUR, None).fixed_delay().count_runs().at_most_once(),
+        job()
+            .repeat(HOUR, None)
+            .fixed_delay()
+            .count_runs()
+            .at_most_once()
+            .close_failures(CloseFailures::OnSuccess),
         job().task_id("debounced").debounce(HOUR).debounce_at_most(2 * HOUR),
         job().gate("a").gate_key("acme").gate_limits(limits.total_rate("50/s").total_burst(7).hold_per_run()),
         job().gate("b").gate_limits(GateLimits::new().ordered().halt_on_failure()),

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use raftsman_connection::current_trace;
 use raftsman_domain::{
-    Backoff, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, NotifyPolicy, OnConflict, OnFailure,
-    RepeatSchedule, ReportOn, RetryPolicy, Schedule, Timestamp,
+    Backoff, CloseFailures, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, NotifyPolicy,
+    OnConflict, OnFailure, RepeatSchedule, ReportOn, RetryPolicy, Schedule, Timestamp,
 };
 use raftsman_protocol::payload::{StableOrder, encode};
 use raftsman_protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
@@ -386,6 +386,12 @@ impl Submit {
         self
     }
 
+    /// Sets what closes the failures of a cron or repeat job. It requires feature level 19.
+    pub fn close_failures(mut self, policy: CloseFailures) -> Submit {
+        self.job.set_close_failures(wire_close_failures(policy));
+        self
+    }
+
     /// Sets the conditions that raise an alarm for the job. Default: a failed run and the recovery from it notify.
     pub fn notify(mut self, policy: NotifyPolicy) -> Submit {
         let pb::NotifyPolicy { finish_within, report_on, .. } = self.job.notify.unwrap_or_default();
@@ -516,6 +522,13 @@ impl Submit {
             self.invalid = Some(FieldError::new(field, "applies only to cron jobs; remove it from this job"));
         }
         self
+    }
+}
+
+pub(super) fn wire_close_failures(policy: CloseFailures) -> pb::CloseFailures {
+    match policy {
+        CloseFailures::Manually => pb::CloseFailures::Manually,
+        CloseFailures::OnSuccess => pb::CloseFailures::OnSuccess,
     }
 }
 

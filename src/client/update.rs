@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raftsman_domain::{Millis, NotifyPolicy, ReportOn, Timestamp};
+use raftsman_domain::{CloseFailures, Millis, NotifyPolicy, ReportOn, Timestamp};
 use raftsman_protocol::{duration, pb, timestamp};
 
 use super::GateLimits;
@@ -185,6 +185,12 @@ impl JobUpdate {
     #[must_use]
     pub fn count_runs(self, enabled: bool) -> JobUpdate {
         self.repeat_field("repeat.count_runs", |repeat| repeat.count_runs = Some(enabled))
+    }
+
+    /// Sets what closes the failures of a cron or repeat job.
+    #[must_use]
+    pub fn close_failures(self, policy: CloseFailures) -> JobUpdate {
+        self.field("close_failures", |job| job.set_close_failures(super::submit::wire_close_failures(policy)))
     }
 
     /// Sets whether the payload is secret. Turning that off needs a new payload in the same update.
