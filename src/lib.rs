@@ -86,3 +86,8 @@ pub use tasktracker::{
     BizLogger, JobContext, JobError, JobResult, JobRunner, RawRunner, SignalTimeout, TaskTracker,
     shutdown_signal,
 };
+
+/// Compiles the Rust program of the manual's cheat sheet.
+#[cfg(all(doctest, feature = "sdk"))]
+#[doc = include_str!("../docs/reference/cheat-sheet.md")]
+struct CheatSheet;

@@ -3,6 +3,7 @@
 
 The project is next to a checkout named `raftsman`. An `sh` block is executed. Any other block is saved under the file name that precedes
 it in backquotes. RAFTSMAN_BINARY runs the cluster. The program must print "hello", and may have at most 15 lines.
+The cheat sheet's program in the same language then runs in its place.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ LINES_MAX = 15
 BLOCK_TIMEOUT = 600.0
 BLOCK = re.compile(r"(?:`(?P<name>[^`\n]+)`[^`]*)?```(?P<language>\w+)\n(?P<text>.*?)```", re.DOTALL)
 ROOT = Path(__file__).resolve().parents[2]
+CHEAT_SHEET = ROOT / "docs/reference/cheat-sheet.md"
 
 
 def first_job(readme: Path) -> list[tuple[str, str]]:
@@ -30,6 +32,12 @@ def first_job(readme: Path) -> list[tuple[str, str]]:
     lines = [line for name, text in blocks if name for line in text.splitlines() if line.strip()]
     assert 0 < len(lines) <= LINES_MAX, f"{readme} has {len(lines)} lines; at most {LINES_MAX}"
     return blocks
+
+
+def cheat_sheet_program(file_name: str) -> str:
+    """Returns the cheat sheet's program in the language of this file."""
+    language = {".go": "go", ".mjs": "js"}[Path(file_name).suffix]
+    return next(match["text"] for match in BLOCK.finditer(CHEAT_SHEET.read_text()) if match["language"] == language)
 
 
 def main() -> None:
@@ -47,7 +55,12 @@ def main() -> None:
             else:
                 output += run("bash", "-ec", text, timeout_seconds=BLOCK_TIMEOUT, cwd=project, env=environment)
         assert "hello" in output, output
-        print(f"{sys.argv[1]}: the first job printed hello")
+
+        (program, _), (_, command) = blocks[-2:]
+        (project / program).write_text(cheat_sheet_program(program))
+        output = run("bash", "-ec", command, timeout_seconds=BLOCK_TIMEOUT, cwd=project, env=environment)
+        assert "sent to ann" in output, output
+        print(f"{sys.argv[1]}: the first job and the cheat sheet's program work")
 
 
 if __name__ == "__main__":

@@ -91,12 +91,16 @@ command="$(block sh 1p)"
 said="$(cd "$project" && bash -ec "${command/mvn/mvn -B -Dstyle.color=never -Dmaven.repo.local=\"$CACHE/repository\"}" 9>&-)"
 [[ "$said" == *"hello Ann"* ]] || { echo "the first job said: $said"; exit 1; }
 
-# The program of the manual's workflow guide, in the same project.
-# shellcheck disable=SC2016 # The backticks are Markdown fences.
-sed -n '/^```java$/,/^```$/{/^```/d;p}' ../../docs/guides/workflows.md > "$project/src/main/java/NightlyClose.java"
-command="${command/FirstJob/NightlyClose}"
-said="$(cd "$project" && bash -ec "${command/mvn/mvn -B -Dstyle.color=never -Dmaven.repo.local=\"$CACHE/repository\"}" 9>&-)"
-[[ "$said" == *"total 600"* ]] || { echo "the workflow guide's program printed: $said"; exit 1; }
+# Runs the program of a page of the manual in the same project: run_program_of PAGE CLASS EXPECTED_OUTPUT.
+run_program_of() {
+    local run="${command/FirstJob/$2}"
+    # shellcheck disable=SC2016 # The backticks are Markdown fences.
+    sed -n '/^```java$/,/^```$/{/^```/d;p}' "../../docs/$1" > "$project/src/main/java/$2.java"
+    said="$(cd "$project" && bash -ec "${run/mvn/mvn -B -Dstyle.color=never -Dmaven.repo.local=\"$CACHE/repository\"}" 9>&-)"
+    [[ "$said" == *"$3"* ]] || { echo "the program of $1 printed: $said"; exit 1; }
+}
+run_program_of guides/workflows.md NightlyClose "total 600"
+run_program_of reference/cheat-sheet.md Mail "sent to ann"
 
 # The commands of the Spring shop's README. Their build of the SDK reuses the classes in $out.
 MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dmaven.repo.local=$CACHE/repository -Draftsman.out=$out" \

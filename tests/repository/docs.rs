@@ -76,7 +76,9 @@ fn every_documented_make_target_exists() {
 fn every_relative_link_resolves() {
     let mut broken = Vec::new();
     for (page, text) in pages() {
-        for link in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
+        // In a code block, a call such as Go's `Define[T](name)` looks like a link.
+        let prose: String = text.split("\n```").step_by(2).collect();
+        for link in prose.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
             let (target, fragment) = link.split_once('#').unwrap_or((link, ""));
             if target.contains("://") {
                 continue;
