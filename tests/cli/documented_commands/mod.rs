@@ -7,6 +7,7 @@
 mod examples;
 mod first_screen;
 mod inline;
+mod on_call;
 mod pages;
 mod rules;
 mod sandbox;

@@ -65,6 +65,14 @@ pub(super) fn walkthroughs() -> Vec<Vec<DocumentedCommand>> {
     found
 }
 
+/// Returns the commands of the section with this heading.
+pub(super) fn section_commands(page: &str, heading: &str) -> Vec<String> {
+    let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(page)).expect("the page exists");
+    let section = text.split("\n## ").find(|section| section.lines().next() == Some(heading));
+    let blocks = blocks(section.unwrap_or_else(|| panic!("{page} has no section {heading:?}")));
+    blocks.iter().flat_map(|block| commands_in(page, block)).map(|command| command.text).collect()
+}
+
 /// Returns the README's commands for a cluster on three hosts.
 pub(super) fn three_node_commands() -> Vec<String> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");

@@ -1,8 +1,9 @@
-//! Tests that `raftsman job bulk` changes only the selected runs.
+//! Tests that `raftsman job bulk` changes only the selected runs, and reports what it did not do.
 
-use raftsman_test_kit::wait;
+use raftsman_test_kit::{Log, Process, Signal, process, wait};
+use serde_json::json;
 
-use crate::support::DevCluster;
+use crate::support::{DevCluster, http};
 
 #[test]
 fn a_selection_of_runs_never_removes_a_live_schedule() {
@@ -72,4 +73,63 @@ fn a_dry_run_lists_the_feedback_that_would_be_dropped() {
     assert!(preview().contains("paid") && preview().contains("paid"));
     assert_eq!(dev.run(&["feedback", "drop", "shop", "--pending"]).0, 0);
     assert!(!preview().contains("paid"));
+}
+
+#[test]
+fn ended_jobs_are_reported_but_neither_confirmed_nor_sent() {
+    let dev = DevCluster::start();
+    let [ended, waiting] = [(); 2].map(|()| dev.ok("job submit send -g mail -o id"));
+    dev.ok(&format!("job cancel {ended}"));
+    assert_eq!(dev.ok("job bulk cancel -g mail --dry-run -o id"), waiting);
+    let (_, _, prompt) = dev.run_line("job bulk cancel -g mail");
+    assert!(prompt.contains(&format!("cancel 1 of 2 matches: {waiting} ")), "{prompt}");
+    let (code, rejected, progress) = dev.run_line("job bulk cancel -g mail --yes -o id");
+    assert_eq!((code, rejected.trim()), (6, ended.as_str()));
+    assert!(progress.contains("cancel: 2 of 2, 1 rejected"), "{progress}");
+    assert_eq!(dev.ok("job list -g mail --state ready -o id"), "");
+}
+
+/// Runs a bulk action on three batches of delayed jobs, and interrupts it after the first. Returns its stdout and stderr.
+fn interrupt(dev: &DevCluster, action: &str) -> (String, String) {
+    let job = |number| json!({ "task_id": format!("t{number}"), "node_group": "mail", "kind": "k", "trigger_delay": "3600s" });
+    http::post(&dev.address, "/v1/jobs/batch", &json!({ "jobs": Vec::from_iter((0..3_000).map(job)) }));
+    let (stdout, stderr) = (Log::temporary("job bulk (stdout)"), Log::temporary("job bulk (stderr)"));
+    let mut command = dev.command(&["job", "bulk", action, "-g", "mail", "--state", "waiting", "--yes"]);
+    let mut bulk =
+        Process::spawn_with_stdio("job bulk", command.stdout(stdout.writer()).stderr(stderr.writer()));
+    stderr.wait_for_line(" of 3000");
+    process::signal(bulk.id(), Signal::INT);
+    // On a busy host, the first batch can time out, which also ends the command with a report.
+    assert!(matches!(bulk.wait().code(), Some(130 | 4)), "{}", stderr.text());
+    (stdout.text(), stderr.text())
+}
+
+#[test]
+fn interrupted_trigger_lists_what_is_left_and_warns_about_a_repeat() {
+    let dev = DevCluster::start();
+    let (left, report) = interrupt(&dev, "trigger");
+    let count = |outcome| left.lines().filter(|line| line.contains(outcome)).count();
+    let (unknown, unsent) = (count("OUTCOME_UNKNOWN"), count("NOT_SENT"));
+    let applied = 3_000 - unknown - unsent;
+    assert!(
+        report.contains(&format!("trigger did not finish: it was applied to {applied} of 3000 matches")),
+        "{report}"
+    );
+    assert!(report.contains("would run those jobs again"), "{report}");
+    let waiting = dev.ok("job list -g mail --state waiting --all -o id").lines().count();
+    assert!((unsent..=unsent + unknown).contains(&waiting), "{waiting} wait: {report}");
+}
+
+#[test]
+fn repeating_an_interrupted_suspend_does_the_rest() {
+    let dev = DevCluster::start();
+    let (left, report) = interrupt(&dev, "suspend");
+    assert!(
+        left.is_empty() && report.contains("run the same command again to do the rest"),
+        "{left}{report}"
+    );
+    // The server may still be applying the batch that was in flight, whose jobs are then rejected.
+    let (code, _, report) = dev.run_line("job bulk suspend -g mail --state waiting --yes");
+    assert!(matches!(code, 0 | 6), "{report}");
+    assert_eq!(dev.ok("job list -g mail --state waiting -o id"), "");
 }

@@ -1,4 +1,4 @@
-//! Reads a JobTracker's probes, metrics and HTTP API.
+//! Calls a JobTracker's probes, metrics and HTTP API.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
@@ -16,17 +16,31 @@ pub(crate) fn status(node: &str, path: &str) -> u16 {
 }
 
 pub(crate) fn json(node: &str, path: &str) -> serde_json::Value {
-    let response = get(node, path).unwrap_or_else(|error| panic!("{path} did not respond: {error}"));
+    parse(path, get(node, path))
+}
+
+pub(crate) fn post(node: &str, path: &str, body: &serde_json::Value) -> serde_json::Value {
+    let body = body.to_string();
+    let rest = format!("content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    parse(path, send(node, &format!("POST {path}"), &rest))
+}
+
+fn parse(path: &str, response: io::Result<String>) -> serde_json::Value {
+    let response = response.unwrap_or_else(|error| panic!("{path} did not respond: {error}"));
     let body = response.split_once("\r\n\r\n").filter(|(head, _)| head.starts_with("HTTP/1.1 200"));
     body.and_then(|(_, body)| serde_json::from_str(body).ok()).unwrap_or_else(|| panic!("{path}: {response}"))
 }
 
-/// Returns the whole response, including its status line.
 fn get(node: &str, path: &str) -> io::Result<String> {
+    send(node, &format!("GET {path}"), "\r\n")
+}
+
+/// Returns the whole response, including its status line. `rest` follows the common headers.
+fn send(node: &str, target: &str, rest: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(node)?;
     stream.set_read_timeout(Some(wait::TIMEOUT))?;
     stream
-        .write_all(format!("GET {path} HTTP/1.1\r\nhost: {node}\r\nconnection: close\r\n\r\n").as_bytes())?;
+        .write_all(format!("{target} HTTP/1.1\r\nhost: {node}\r\nconnection: close\r\n{rest}").as_bytes())?;
     let mut response = String::new();
     stream.read_to_string(&mut response)?;
     Ok(response)
