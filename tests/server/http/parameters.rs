@@ -114,6 +114,9 @@ async fn every_documented_parameter_value_is_accepted() {
                     "&cron.expression=@daily"
                 } else if path.ends_with("/children") && name != "step" {
                     "&step=t1"
+                } else if ["/v1/upcoming", "/v1/timeline"].contains(&path.as_str()) && name == "to_time" {
+                    // The range is at most 366 days long.
+                    "&from_time=2032-04-05T00:00:00Z"
                 } else {
                     ""
                 };
