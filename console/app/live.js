@@ -34,8 +34,9 @@ export const jobtrackers = signal([])
 /** @param {'has-leader' | 'leaderless' | 'unreachable'} state @param {{leader?: Address, term?: number}} [details] */
 function setLeadership(state, details = {}) {
   const before = leadership.peek()
-  leadership.value = { state, ...details, since: before.state === state ? before.since : Date.now() }
+  // The change of the leadership reloads all polled data at once, and those reads must already know about the leader.
   hasLeader.value = state !== 'leaderless'
+  leadership.value = { state, ...details, since: before.state === state ? before.since : Date.now() }
 }
 
 /** The last message of the open leadership stream. @type {Api<'SubscribeResponse'> | null} */

@@ -56,7 +56,7 @@ export function WorkCard({ controls, job, editing }) {
           ? html`<${RequestFields} controls=${controls} />`
           : html`<${FunctionFields} controls=${controls} kinds=${kinds} editing=${editing} />`
     }
-    ${checkField('secret_payload', t('payload.secret'), bind('secret_payload'), t('payload.secret.hint'))}
+    ${draft.work !== 'http' && checkField('secret_payload', t('payload.secret'), bind('secret_payload'), t('payload.secret.hint'))}
     <div class="fields">
       ${field(
         'task_id',

@@ -61,6 +61,7 @@ function RequestCard({ controls: { bind, field, checkField } }) {
       ${field('success', t('request.success'), input('success', '2xx'), t('request.success.hint'))}
       ${field('retry_statuses', t('request.retry'), input('retry_statuses', ''), t('request.retry.hint'))}
       ${field('expect_body', t('request.expect'), input('expect_body', ''), t('request.expect.hint'))}
+      ${checkField('secret_payload', t('payload.secret'), bind('secret_payload'), t('payload.secret.hint'))}
       ${checkField('log_response', t('request.log'), bind('log_response'), t('request.log.hint'))}
       ${checkField('follow_redirects', t('request.redirects'), bind('follow_redirects'), t('request.redirects.hint'))}
       ${checkField('send_metadata', t('request.metadata'), bind('send_metadata'), t('request.metadata.hint'))}

@@ -21,6 +21,8 @@ export function RunActions({ job, run, label, advice, hasRecovered, stated }) {
   const canRetry = ended && !isChild && !run.retried_by
   const needsReview = advice?.code === 'review' || (advice?.code === 'check_outcome' && advice.steps?.length > 0)
   const isOneShot = !(job.spec.cron || job.spec.repeat || job.spec.on_demand)
+  // A new run uses the job's input, so it does not replace a run that had its own.
+  const canTrigger = hasFailed(run) && !isOneShot && !hasEnded(job) && (isAdvised('trigger') || !run.overrides)
   const awaited = run.parked?.signal
   const actions = [
     canRetry && {
@@ -31,7 +33,7 @@ export function RunActions({ job, run, label, advice, hasRecovered, stated }) {
       fits: needsReview || isAdvised('retry'),
       primary: isAdvised('retry'),
     },
-    hasFailed(run) && isAdvised('trigger') && { ...button('trigger', job.job_id), fits: true },
+    canTrigger && { ...button('trigger', job.job_id), fits: isAdvised('trigger') },
     canRetry && (has_steps || run.has_checkpoints) && { is: RetryButton, name: 'restart', runId },
     !isChild && isUnresolved(run) && { ...button('dismiss'), fits: true },
     !ended && !inBanner('signal') && { is: SignalButton, name: 'signal', runId, awaited, fits: Boolean(awaited) },

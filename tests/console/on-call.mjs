@@ -197,7 +197,7 @@ visit('the menu is grouped, and the form has retries and the timeout before shar
   await page.getByText('More settings').click()
   const top = async (name) => (await page.locator(`[name=${name}]`).boundingBox()).y
   for (const name of ['retries', 'run_timeout']) assert.ok((await top(name)) < (await top('sharding')), name)
-  assert.equal(await page.getByRole('navigation', { name: 'Menu' }).getByRole('group').getByRole('link').count(), 14)
+  assert.equal(await page.getByRole('navigation', { name: 'Menu' }).getByRole('group').getByRole('link').count(), 15)
   await page.locator('[name=retries]').scrollIntoViewIfNeeded()
   await shoot(page, 'form')
 })
