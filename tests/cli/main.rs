@@ -20,6 +20,7 @@ mod job_files;
 mod jobs;
 mod logs;
 mod output;
+mod pauses;
 mod problems;
 mod secrets;
 mod shell_runner;

@@ -14,6 +14,7 @@ use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::output::{
     Row, Shape, column, counted, ignore_closed_pipe, print_stderr, printable,
 };
+use super::super::common::pause::{PauseEndFlags, caller_name};
 use super::bulk_preview::retriable;
 use super::bulk_progress::{BATCH_SIZE, Progress, Repeat};
 use super::bulk_targets::{Targets, jobs_of, sample};
@@ -62,6 +63,8 @@ pub(super) struct Bulk {
     /// Reason to record in each job's log
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
+    #[command(flatten)]
+    end: PauseEndFlags,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -117,6 +120,10 @@ impl Bulk {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let (action, filter) = (self.act, self.filter()?);
+        if self.end.is_given() && action != BulkAction::Suspend {
+            return Err(Failure::usage("--for or --until", "applies only to `suspend`; omit it"));
+        }
+        let end = self.end.resolve_to_time(&client).await?;
         self.filter.require_support(&client).await?;
         let repeat = action.repeat(&filter);
         let Targets { ids, skipped, rejected, is_truncated } =
@@ -160,7 +167,9 @@ impl Bulk {
             self.ask(&client, &ids, &shown, &rejected).await?;
         }
         let act = pb::JobAct::from(action).into();
-        let request = pb::ActOnJobsRequest { act, reason: self.reason.clone(), ..Default::default() };
+        let by = if action == BulkAction::Suspend { caller_name() } else { String::new() };
+        let request =
+            pb::ActOnJobsRequest { act, reason: self.reason.clone(), end, by, ..Default::default() };
         let mut progress = Progress::new(action.name(), &ids, rejected);
         let outcome = progress.apply(&client, &request).await;
         if outcome.is_err() {

@@ -215,7 +215,16 @@ fn commands_and_rows_have_their_released_bytes() {
     let row = Row::Paused(Box::new(hold));
     let keys = [Key::ClusterPause(scope), Key::Suspension(job)].map(|key| key.to_bytes().into());
     let bytes = commands.iter().map(encode_command).chain([encode_row(&row)]).chain(keys);
-    expect![[r#""#]].assert_eq(&bytes.map(|bytes| format!("{bytes:x}\n")).collect::<String>());
+    expect![[r#"
+        96010b000000000000000574726164650162017209
+        97010d000000000000000000fc00004000000001620109
+        9801070000000000000001016201720109
+        99010300000000000000010162
+        ff0c000000960109970105747261646500220105000000000000000501620172
+        3701
+        380000000000400000
+    "#]]
+    .assert_eq(&bytes.map(|bytes| format!("{bytes:x}\n")).collect::<String>());
     assert_eq!(decode_row(encode_row(&row)), Ok(row));
     for command in commands {
         assert_eq!(command.level(), V0_1_3);

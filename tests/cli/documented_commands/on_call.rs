@@ -127,3 +127,29 @@ fn erasure_deletes_the_jobs_of_one_customer_and_leaves_the_documented_traces() {
     dev.ok(&format!("feedback drop shop {finished}/0"));
     assert!(!dev.ok("feedback list shop").contains("export"));
 }
+
+#[test]
+fn maintenance_window_holds_new_runs_and_lets_running_ones_finish() {
+    let dev = DevCluster::start();
+    let worker = json!({ "node_group": "trade", "identity": "w1", "start_number": 1 });
+    let running = dev.ok("job submit settle -g trade -o id");
+    assert_eq!(http::post(&dev.address, "/v1/poll", &worker)["jobs"][0]["job_id"], running);
+    dev.ok("job submit echo --task-id hourly --cron @hourly");
+
+    let [planned, pause, silence, executing, resume, unsilence] = &procedure("A maintenance window")[..]
+    else {
+        panic!("there are six steps")
+    };
+    assert!(succeed(&dev, planned).contains("hourly"));
+    succeed(&dev, pause);
+    succeed(&dev, silence);
+    assert!(succeed(&dev, executing).contains(&running));
+    let held = dev.ok("job submit echo -o id");
+    assert!(dev.ok(&format!("job explain {held}")).contains("is paused with all node groups"));
+    assert!(dev.ok("alarm silences").contains("database upgrade"));
+
+    succeed(&dev, resume);
+    succeed(&dev, unsilence);
+    dev.ok(&format!("job wait {held}"));
+    assert!(!run(&dev, "raftsman doctor").1.contains("database upgrade"));
+}

@@ -171,6 +171,15 @@ async fn alarm_and_its_recovery_each_send_one_email() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn silenced_alarm_is_listed_and_delivered_when_the_silence_ends() {
+    check_silence("no_tasktracker", "trade").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn raised_alarm_is_delivered_when_the_silence_of_all_alarms_ends() {
+    check_silence("all", "").await;
+}
+
+async fn check_silence(rule: &str, subject: &str) {
     let secret = tempfile::NamedTempFile::new().expect("a temporary file");
     std::fs::write(secret.path(), SECRET).expect("the file is writable");
     let (url, received) = webhook(0).await;
@@ -178,8 +187,8 @@ async fn silenced_alarm_is_listed_and_delivered_when_the_silence_ends() {
     cluster.leader().await;
     let mut client = alarms(&cluster, 0).await;
     let silence = pb::SilenceAlarmRequest {
-        rule: "no_tasktracker".into(),
-        subject: "trade".into(),
+        rule: rule.into(),
+        subject: subject.into(),
         span: Some(prost_types::Duration { seconds: 3600, nanos: 0 }),
         by: "alice".into(),
         ..Default::default()
@@ -202,8 +211,8 @@ async fn silenced_alarm_is_listed_and_delivered_when_the_silence_ends() {
     let (_, metrics) = get_text(cluster.nodes[0].client_addr(), "/metrics").await;
     assert!(metrics.contains("raftsman_alarm_raised{rule=\"no_tasktracker\"} 1"), "{metrics}");
     let unsilence = pb::UnsilenceAlarmRequest {
-        rule: "no_tasktracker".into(),
-        subject: "trade".into(),
+        rule: rule.into(),
+        subject: subject.into(),
         by: "alice".into(),
         ..Default::default()
     };

@@ -3,6 +3,7 @@
 mod http_runner;
 mod http_runner_tls;
 mod operator_controls;
+mod pauses;
 mod polling;
 mod reconnects;
 mod sessions;
