@@ -104,7 +104,7 @@ scenario('an edit, a rollback and a replacement warn of a started run before the
     assert.equal((await jobOf(call, id)).revision, revision)
   }
   await page.goto(`/jobs/new?edit=${id}`)
-  await page.getByLabel('Payload').fill('third')
+  await page.getByRole('textbox', { name: 'Payload' }).fill('third')
   for (const answer of ['Cancel', 'Save']) {
     await click('Save')
     await warnsAt(2)
@@ -117,7 +117,7 @@ scenario('an edit, a rollback and a replacement warn of a started run before the
 
   await page.goto(`/jobs/new?copy=${id}`)
   await page.getByLabel('Name', { exact: true }).fill(task)
-  await page.getByLabel('Payload').fill('fourth')
+  await page.getByRole('textbox', { name: 'Payload' }).fill('fourth')
   await page.getByLabel('If the task ID exists').selectOption('REPLACE')
   await click('Submit')
   await warnsAt(3, 'RUN_DROPPED')
