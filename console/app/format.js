@@ -90,11 +90,11 @@ export const timeOfDay = (at, seconds = true) =>
     hour: '2-digit',
     minute: '2-digit',
     second: seconds ? '2-digit' : undefined,
-    timeZone: zone.value.name,
+    timeZone: shownZone().name,
   })
 
 /** @param {string | number} at */
-export const dateTime = (at, timeZone = zone.value.name) =>
+export const dateTime = (at, timeZone = shownZone().name) =>
   formatTime(at, { dateStyle: 'medium', timeStyle: 'medium', timeZone })
 
 /** @param {number} at */
