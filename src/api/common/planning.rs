@@ -8,7 +8,7 @@ use raftsman_domain::{JobSpec, OnConflict, RequestId, Timestamp};
 use raftsman_jobtracker::{CallerContext, Committed};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::planner::{Plan, PlanEffect, Trial, Work};
-use raftsman_state_machine::schema::bulk::InBulk;
+use raftsman_state_machine::schema::command::bulk::InBulk;
 use raftsman_state_machine::schema::command::{Audited, Cancel, Guarded, JobOperation, JobRef, TriggerWith};
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::row::FinalState;

@@ -151,7 +151,7 @@ pub(crate) async fn list(
 /// A scoped token gets a list for each of its node groups, so that the jobs of other groups cannot fill the page.
 fn job_lists(scope: &Scope, only: Option<&NodeGroup>, jobs_max: usize) -> Vec<JobListRequest> {
     let list = |node_group: Option<&NodeGroup>| {
-        let (node_group, kinds) = (node_group.cloned(), scope.kinds.iter().cloned().collect());
+        let (node_group, kinds) = (node_group.cloned(), scope.kinds.to_vec());
         let filter =
             JobFilter { node_group, kinds, states: vec![JobState::Suspended], ..JobFilter::default() };
         JobListRequest { filter, limit: jobs_max + PASSED_OVER_MAX, ..JobListRequest::default() }

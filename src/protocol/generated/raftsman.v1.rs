@@ -2858,7 +2858,7 @@ pub struct Run {
     /// The id of the latest run that retried this one. Empty if there is none.
     #[prost(string, tag = "19")]
     pub retried_by: ::prost::alloc::string::String,
-    /// True if the run is dead and an operator dismissed it.
+    /// True if the run has failed and was dismissed: by an operator, by a backfill that did its work, or by its own worker.
     #[prost(bool, tag = "20")]
     pub dismissed: bool,
     /// The input that replaced the job's own for this run. Unset unless the run was triggered with overrides.
@@ -3145,7 +3145,7 @@ pub struct SearchLogsRequest {
     #[prost(message, optional, tag = "2")]
     pub time: ::core::option::Option<TimeSpan>,
     /// If true, returns the newest entries first; otherwise the oldest. Runs are ordered by their end time, and active
-    /// runs count as the newest. The entries of one run are ordered by time.
+    /// runs count as the newest. The entries of one run are in the order in which they were written.
     #[prost(bool, tag = "3")]
     pub newest_first: bool,
     /// The maximum number of results to return. 0 means 50. Values above 1,000 are treated as 1,000.

@@ -10,7 +10,7 @@ use raftsman_domain::{
 };
 
 use super::listing::Order;
-use super::run_lines::LogMark;
+use super::listing::run_lines::LogMark;
 use crate::schema::key::Key;
 use crate::schema::row::{
     ActiveRun, ActiveState, Attempt, AttemptEnd, FeedbackGroupRow, FeedbackRow, FeedbackState, FinalState,

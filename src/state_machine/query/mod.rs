@@ -17,7 +17,6 @@ pub mod references;
 pub mod resolution;
 pub mod revisions;
 pub(crate) mod run_history;
-pub mod run_lines;
 pub mod same_work;
 pub mod schedule_set;
 pub(crate) mod step_output;

@@ -3,6 +3,8 @@
 //! The order of variants and fields is part of the stored format (see `codec`). The constants in `limits`
 //! bound the size of a command, and the API checks them before the command enters the log.
 
+pub mod bulk;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -15,9 +17,9 @@ use raftsman_domain::{
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use self::bulk::{CancelJobs, InBulk};
 use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
-use super::bulk::{CancelJobs, InBulk};
 use super::calendar::SetCalendar;
 use super::checkpoint::{Signal, WriteCheckpoint};
 use super::extension::{CompletionExtension, NotifiedExtension, OnlineExtension, PlanExtension};

@@ -5,7 +5,6 @@
 pub mod alarm;
 pub mod alarm_delivery;
 pub mod audit;
-pub mod bulk;
 pub mod checkpoint;
 pub mod codec;
 pub mod command;
@@ -20,7 +19,6 @@ pub mod job_set;
 pub mod key;
 pub mod level;
 pub mod limits;
-pub mod pause;
 pub mod reply;
 pub mod revision;
 pub mod row;
@@ -30,5 +28,5 @@ pub mod target;
 pub mod token;
 pub mod workflow;
 
-pub use flow_control::{breaker, calendar, gate, position};
+pub use flow_control::{breaker, calendar, gate, pause, position};
 pub use job_set::schedule_set;

@@ -22,7 +22,6 @@ mod listing;
 mod manual_runs;
 mod model;
 mod operations_by_state;
-mod pauses;
 mod planned_purge;
 mod random;
 mod rebuild;

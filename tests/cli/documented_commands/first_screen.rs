@@ -25,7 +25,7 @@ fn job_file_and_python_job_of_the_readme_work() {
 
 /// Runs the last Python block of a page, and returns its output.
 fn run_python(dev: &DevCluster, page: &'static str) -> String {
-    let (mut python, folder) = (Command::new("python3"), tempfile::tempdir().unwrap());
+    let (mut python, folder) = (Command::new("python3"), tempfile::tempdir().expect("a temporary directory"));
     python
         .args(["-B", "-c", blocks(page, "python").last().expect("the page has a program")])
         .current_dir(folder.path());

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, Position, RunId, Timestamp};
 use raftsman_protocol::pb;
-use raftsman_state_machine::query::run_lines::{LineKey, LogMark};
+use raftsman_state_machine::query::listing::run_lines::{LineKey, LogMark};
 use raftsman_state_machine::{BaseError, LogEvent, LogView, Order, Rows};
 
 use super::descendants::{ChildPath, Descendant, Descendants};

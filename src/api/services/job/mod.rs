@@ -1,6 +1,5 @@
 //! `JobService` and `SelectionService`: submit, read and manage jobs, one at a time or in bulk.
 
-mod bulk_cancel;
 pub(crate) mod bulk_guards;
 mod descendants;
 pub(crate) mod listing;
@@ -14,7 +13,6 @@ pub(crate) mod operations;
 mod precondition;
 pub(crate) mod run_progress;
 pub(crate) mod schedule_check;
-mod selection;
 pub(crate) mod selection_service;
 pub(crate) mod service;
 pub(crate) mod shared_batch;

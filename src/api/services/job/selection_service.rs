@@ -4,6 +4,9 @@
 //! operation of a batch is the ordinary single-job call with its own derived request id. A retried batch
 //! therefore skips the completed operations and applies the rest. A large cancel first takes the path of `bulk_cancel`.
 
+mod bulk_cancel;
+mod selection;
+
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -18,7 +21,7 @@ use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use super::service::parse_reason;
-use super::{bulk_cancel, bulk_guards, operations, selection};
+use super::{bulk_guards, operations};
 use crate::common::backend::Backend;
 use crate::common::handler_support::{DEADLINE, invalid_argument};
 use crate::common::idempotency::{IdempotencyKey, StepKey};

@@ -5,7 +5,7 @@ use raftsman_domain::{Actor, JobId, Principal, RequestId, Scope, Timestamp};
 use super::{KnownIds, group};
 use crate::Command;
 use crate::fuzz::Source;
-use crate::schema::bulk::{CancelJobs, InBulk};
+use crate::schema::command::bulk::{CancelJobs, InBulk};
 use crate::schema::command::{Audited, CancelWaiting};
 
 impl KnownIds {

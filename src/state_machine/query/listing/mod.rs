@@ -23,6 +23,7 @@ mod jobs;
 pub mod new_lines;
 mod nodes;
 pub mod open_failures;
+pub mod run_lines;
 pub mod schedules;
 pub mod set_members;
 pub(crate) mod unstarted;

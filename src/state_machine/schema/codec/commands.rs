@@ -8,7 +8,7 @@ use raftsman_domain::{Actor, RequestId, RunId, SecretParams};
 use super::extension_block::{frame_tag, put_extended};
 use super::frame::{Frame, Sink, put_frame, put_frame_v2};
 use super::{CodecError, decode_command, encode_command};
-use crate::schema::bulk::InBulk;
+use crate::schema::command::bulk::InBulk;
 use crate::schema::command::{
     Audited, Command, Complete, Conditional, Deduplicated, Fingerprint, Guarded, Plan, SetLimits, Update,
 };

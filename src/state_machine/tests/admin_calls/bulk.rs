@@ -8,10 +8,10 @@ use raftsman_domain::{
 use super::every_second;
 use crate::fixture::Fixture;
 use crate::schema::audit::{AuditEvent, AuditedJob, BulkSummary, JobAuditEvent};
-use crate::schema::bulk::{CancelJobs, InBulk};
 use crate::schema::codec::{
     decode_command, decode_reply, decode_row, encode_command, encode_reply, encode_row,
 };
+use crate::schema::command::bulk::{CancelJobs, InBulk};
 use crate::schema::command::{Audited, Fingerprint, RequestKey, SetLimits};
 use crate::schema::level::V0_1_3;
 use crate::schema::limits::Limits;

@@ -1,9 +1,10 @@
-//! Tests of bulk requests, of cancelling a node group's waiting jobs, and of reading a log.
+//! Tests of bulk requests, of pauses, of cancelling a node group's waiting jobs, and of reading a log.
 
 mod bulk;
 mod cancel_waiting;
 mod log_costs;
 mod new_lines;
+mod pauses;
 
 use raftsman_domain::{JobSpec, Millis, RepeatSchedule, RunId, Schedule};
 

@@ -9,7 +9,7 @@ use raftsman_domain::{
 };
 
 use super::{Mix, Simulation, group};
-use crate::schema::bulk::CancelJobs;
+use crate::schema::command::bulk::CancelJobs;
 use crate::schema::command::{
     Cancel, CancelWaiting, Command, JobOperation, JobRef, Retry, RetryTarget, Submit, Terminate, Update,
 };

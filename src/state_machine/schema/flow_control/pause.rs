@@ -5,9 +5,9 @@
 use raftsman_domain::{NodeGroup, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::command::{JobOperation, PauseQueue};
-use super::extension::HoldExtension;
-use super::row::Hold;
+use crate::schema::command::{JobOperation, PauseQueue};
+use crate::schema::extension::HoldExtension;
+use crate::schema::row::Hold;
 
 /// How many node groups can be resumed one by one during a pause of all groups. It keeps that row below 300 KiB.
 pub const RESUMED_GROUPS_MAX: usize = 1_000;

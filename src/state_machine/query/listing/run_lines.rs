@@ -8,8 +8,8 @@ use std::ops::Bound;
 
 use raftsman_domain::{ExecutionId, Identity, Position, RunId, Timestamp};
 
-use super::listing::Order;
-use super::lookup::{LogView, RunView, stored_line};
+use super::Order;
+use crate::query::lookup::{LogView, RunView, stored_line};
 use crate::schema::key::Key;
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;

@@ -3,9 +3,6 @@
 use expect_test::expect;
 use raftsman_domain::{JobId, JobSpec, Millis, NodeGroup, RepeatSchedule, RunId, Schedule, Step, Timestamp};
 
-use super::helpers::{cancel, group, operation, plain_job};
-use super::restore::restored;
-use super::workflows::{job, step};
 use crate::fixture::Fixture;
 use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
 use crate::schema::command::{PauseQueue, ResumeQueue};
@@ -15,6 +12,9 @@ use crate::schema::pause::{
 };
 use crate::schema::reply::OperationReply;
 use crate::schema::row::{FinalState, Hold, Row, SkipReason};
+use crate::tests::helpers::{cancel, group, operation, plain_job};
+use crate::tests::restore::restored;
+use crate::tests::workflows::{job, step};
 use crate::{Command, Key, MissedPolicy, Reply};
 
 impl Fixture {
@@ -22,7 +22,7 @@ impl Fixture {
         self.now + Millis::from_secs(seconds)
     }
 
-    pub(super) fn suspend_for(&mut self, job: JobId, seconds: u64) -> Reply {
+    pub(in crate::tests) fn suspend_for(&mut self, job: JobId, seconds: u64) -> Reply {
         let (operation, until) = (operation(job), Some(self.after(seconds)));
         self.run(Command::SuspendWith(Box::new(SuspendWith { operation, by: "ann".into(), until })))
     }
@@ -50,7 +50,7 @@ impl Fixture {
         self.machine.tables().paused(&group()).unwrap().map(|hold| hold.by)
     }
 
-    pub(super) fn is_suspended(&self, job: JobId) -> bool {
+    pub(in crate::tests) fn is_suspended(&self, job: JobId) -> bool {
         self.machine.tables().job_row(job).unwrap().is_some_and(|row| row.suspended.is_some())
     }
 }

@@ -2,17 +2,17 @@
 
 use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::pb;
-use raftsman_state_machine::schema::bulk::CancelJobs;
+use raftsman_state_machine::schema::command::bulk::CancelJobs;
 use raftsman_state_machine::schema::limits::CANCEL_WAITING_MAX;
 use raftsman_state_machine::{Command, Reply};
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::selection_service::{OPERATIONS_MAX, until_deadline};
-use super::service::{parse_reason, reply_error};
+use super::{OPERATIONS_MAX, until_deadline};
 use crate::common::backend::Backend;
 use crate::common::handler_support::{invalid_argument, propose_command};
 use crate::common::idempotency::IdempotencyKey;
+use crate::services::job::service::{parse_reason, reply_error};
 
 /// Cancels the plain waiting jobs among `ids`, and returns for each id whether its job was one.
 ///

@@ -3,7 +3,7 @@
 use raftsman_domain::{JobId, RequestId, Scope};
 use serde::{Deserialize, Serialize};
 
-use super::command::{Command, RequestKey};
+use super::{Command, RequestKey};
 
 /// Marks a command as part of a large bulk request. The parts share one summary in the audit log, and their own records are
 /// the first to go when the log is full. `Guarded` and `Audited` go around this wrapper.
@@ -19,7 +19,7 @@ pub struct InBulk {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CancelJobs {
     pub request: RequestKey,
-    /// At most [`super::limits::CANCEL_WAITING_MAX`].
+    /// At most [`crate::schema::limits::CANCEL_WAITING_MAX`].
     pub jobs: Vec<JobId>,
     /// The scope of the caller. A job outside it is left alone.
     pub scope: Scope,

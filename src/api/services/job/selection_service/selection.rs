@@ -13,10 +13,10 @@ use raftsman_protocol::pb;
 use raftsman_state_machine::{JobListRequest, JobState, ListCursor, ListEntry, Order, Rows, StateMachine};
 use tonic::{Request, Status};
 
-use super::listing;
-use super::selection_service::describe_outcome;
+use super::describe_outcome;
 use crate::common::handler_support::{invalid_argument, linearize, read_rows};
 use crate::common::pagination::FilterFingerprint;
+use crate::services::job::listing;
 
 /// The maximum number of ids in a selection without pages: about 1.5 MB, within the 4 MiB that gRPC clients accept.
 const SELECTED_MAX: usize = 100_000;
