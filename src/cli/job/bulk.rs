@@ -107,7 +107,7 @@ impl BulkAction {
     fn repeat(self, filter: &pb::ListJobsRequest) -> Repeat {
         let may_succeed =
             filter.states.is_empty() || filter.states().any(|state| state == pb::JobState::Succeeded);
-        let selects_successes = filter.queue() == pb::Queue::Finished && may_succeed;
+        let selects_successes = filter.queue() == pb::Queue::Finished && may_succeed && !filter.open_failures;
         if self == BulkAction::Trigger || self == BulkAction::Retry && selects_successes {
             Repeat::RunsJobsAgain
         } else {
