@@ -105,13 +105,20 @@ fn erasure_deletes_the_jobs_of_one_customer_and_leaves_the_documented_traces() {
     let later = submit("echo customer-4711", &["--in", "1h"]);
     let other = submit("echo customer-815", &["--in", "1h"]);
 
-    let [list, cancel, delete] = &procedure("Erase a customer's data")[..] else {
-        panic!("there are three steps")
+    let shared = submit("true", &["--on-demand"]);
+    dev.ok(&format!("job trigger {shared} --param who=customer-4711 --wait"));
+
+    let [list, cancel, delete, check] = &procedure("Erase a customer's data")[..] else {
+        panic!("there are four steps")
     };
     assert_eq!(succeed(&dev, list).lines().count(), 4, "a heading and three jobs");
     succeed(&dev, cancel);
     wait::until("the job to stop", || dev.ok("job list --state executing -o id").is_empty());
     succeed(&dev, delete);
+    let remaining = || dev.ok(&format!("{} -o id", check.trim_start_matches("raftsman ")));
+    assert_eq!(remaining(), format!("{shared}/0"));
+    dev.ok(&format!("job delete {shared}"));
+    assert_eq!(remaining(), "");
 
     assert_eq!(dev.ok("job list -o id"), other);
     for job in [&finished, &running, &later] {
