@@ -24,6 +24,7 @@ pub(super) enum CountField {
     /// The token or person that submitted the job; empty without authentication
     Submitter,
     /// The node group of the submitting JobClient, if it has named one
+    #[value(alias = "submit_group")]
     SubmitGroup,
     /// The owner
     Owner,
