@@ -16,6 +16,8 @@ export function advisedPage({ code, node_group: group, name, key }) {
       return { text: t('problem.open.workers'), url: `/tasktrackers${queryString({ group })}` }
     case 'resume_group':
       return { text: t('menu.groups'), url: `/groups${queryString({ group })}` }
+    case 'resume_all_groups':
+      return { text: t('menu.overview'), url: '/' }
     case 'create_gate':
     case 'set_gate':
     case 'release_key':

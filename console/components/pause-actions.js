@@ -115,7 +115,7 @@ const reportPause = (paused, { changed, hold = /** @type {Api<'Hold'>} */ ({}) }
 export const pauseGroup = (name, current) =>
   confirmPause(
     {
-      title: t('pause.title', { name }),
+      title: t(current ? 'pause.extend.title' : 'pause.title', { name }),
       text: t('pause.text'),
       action: t(current ? 'pause.extend' : 'pause'),
       save: async (request) =>
@@ -152,7 +152,7 @@ const sendUnsilence = (/** @type {Values} */ { by }) => write(`${ALL_ALARMS}/uns
 export const pauseAllGroups = (current, isSilenced) =>
   confirmPause(
     {
-      title: t('pause.all.title'),
+      title: t(current ? 'pause.all.extend.title' : 'pause.all.title'),
       text: t('pause.all.text'),
       action: t(current ? 'pause.extend' : 'pause'),
       // A silence always has an end.
@@ -190,7 +190,7 @@ export const resumeAllGroups = (isSilenced) =>
 export const silenceAllAlarms = (current) =>
   confirmPause(
     {
-      title: t('silence.all.title'),
+      title: t(current ? 'silence.all.extend.title' : 'silence.all.title'),
       text: t('silence.all.text'),
       action: t(current ? 'pause.extend' : 'silence'),
       save: async (request) => {

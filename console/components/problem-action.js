@@ -27,7 +27,7 @@ export function ProblemAction({ problem, name = jobName(problem), withDismiss, h
     return isGroup
       ? forAll('dismiss')
       : html`<${ActionButton} name="dismiss" id=${run_id} label=${jobLabel(problem)} inRow=${true} />`
-  // The server offers no selection for runs that must not be retried together, such as those with an unknown outcome.
+  // The server offers no `failure_selection` for runs that must not be retried together, such as those with an unknown outcome.
   if (isGroup && failure_selection)
     return html`${advice?.code === 'trigger' && advisedButton(problem, options)}${forAll('retry')}${forAll('dismiss')}`
   const page =
@@ -73,8 +73,8 @@ export function DismissRecovered({ node_group }) {
 async function actOnFailures(action, problems, cause) {
   // This module resumes a stored bulk action when it loads, so the user must be known first.
   const { startOnMatching } = await import('./bulk-actions.js')
-  const filters = problems.map(({ failure_selection, failure_group, node_group }) => ({
-    failure_group: failure_selection || failure_group,
+  const filters = problems.map(({ dismiss_selection, failure_selection, failure_group, node_group }) => ({
+    failure_group: failure_selection || dismiss_selection || failure_group,
     node_group,
   }))
   await startOnMatching(action, filters, { cause, emptyText: t('failures.closed') })

@@ -58,7 +58,7 @@ export function marksOf(row, scale) {
   const suspensions = (row.pauses ?? [])
     .filter((pause) => !pause.of_group)
     .map((pause) => pauseMark(pause, jobUrl(row), scale))
-  const marks = [...merged(runs, row, scale), ...suspensions, ...omittedMarks(row, scale)]
+  const marks = [...withFailureCount(merged(runs, row, scale), runs, row), ...suspensions, ...omittedMarks(row, scale)]
   return withReadableNotes(
     marks.sort((a, b) => a.from - b.from),
     scale,
@@ -212,8 +212,22 @@ function merged(marks, row, scale) {
     // The newest failure is what a reader looks for. The job's page lists all runs.
     const isNotable = NOTABLE.has(first.look)
     const note = isNotable ? `${heading} · ${last.note}` : heading
-    return { ...first, to, count, url: isNotable ? last.url : jobUrl(row), lines: [note, period(first.from, to)], note }
+    const lines = [note, period(first.from, to)]
+    const url = isNotable ? last.url : jobUrl(row)
+    return { ...first, to, count, url, lines, note: first.look === 'failed' ? last.note : note }
   })
+}
+
+/**
+ * Counts all failures of the row in the note of the newest, because the number that one mark joins depends on the width.
+ * @param {Mark[]} marks @param {Mark[]} runs @param {Api<'TimelineRow'>} row @returns {Mark[]}
+ */
+function withFailureCount(marks, runs, { runs_omitted_before_time }) {
+  const count = runs.filter(({ look }) => look === 'failed').length
+  if (count < 2) return marks
+  const newest = marks.findLast(({ look }) => look === 'failed')
+  const heading = `${t('timeline.failed')} × ${number(count)}${runs_omitted_before_time ? '+' : ''}`
+  return marks.map((mark) => (mark === newest ? { ...mark, note: `${heading} · ${mark.note}` } : mark))
 }
 
 /** Drops the notes that would be noise, or that have no room before the next one. @param {Mark[]} marks @param {Scale} scale */

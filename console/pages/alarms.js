@@ -96,7 +96,7 @@ export default function Alarms() {
       label: t('severity'),
       // An alarm can end without a recovery, such as when its time window passes while its failures are still open.
       cell: (/** @type {Api<'Alarm'>} */ alarm) =>
-        html`<${StateBadge} state=${alarm.raised ? alarm.severity : 'ENDED'} />`,
+        html`<${StateBadge} state=${alarm.recovering ? 'RECOVERING' : alarm.raised ? alarm.severity : 'ENDED'} />`,
     },
     { label: t('alarm'), class: 'main-cell', cell: describe },
     {

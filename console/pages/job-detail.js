@@ -23,6 +23,7 @@ import { RevisionHistory } from '../components/revisions.js'
 import { DurationTrend, RunStrip } from '../components/run-summary.js'
 import { hasEnded, RunTimeline } from '../components/run-timeline.js'
 import { calendarUrl, Occurrences, previewCron, Schedule, zonedTime } from '../components/schedule.js'
+import { HealthBadge, isInProgress } from '../components/schedule-health.js'
 import { pauseText, waitReason } from '../components/wait-reason.js'
 import { describeFanOut } from '../components/step-details.js'
 import { ExpiredWorkflow, ParentLinks, Workflow } from '../components/workflow.js'
@@ -56,6 +57,20 @@ function retryPolicy(retry) {
     times: retry.retries_max,
     duration: duration(parseDuration(exponential?.initial ?? retry.fixed ?? '30s')),
   })
+}
+
+/** Between its runs, a schedule shows its health, as in Jobs and Schedules. @param {{job: Api<'StoredJob'>}} props */
+function JobState({ job }) {
+  const { job_id, spec, state, run } = job
+  const isIdle = Boolean(spec.cron || spec.repeat || spec.on_demand) && state === 'WAITING' && !isInProgress(run)
+  const query = { job_ids: [job_id], node_group: spec.node_group }
+  const { data, error } = usePolling(
+    async (signal) => (isIdle ? read('/v1/schedules', query, signal) : null),
+    [job_id, isIdle],
+  )
+  if (isIdle && !data && !error) return null
+  const schedule = isIdle && !error && data?.schedules?.find((it) => it.job.job_id === job_id)
+  return schedule ? html`<${HealthBadge} schedule=${schedule} />` : html`<${StateBadge} state=${state} />`
 }
 
 export default function Job() {
@@ -141,7 +156,7 @@ export default function Job() {
     <${Heading}
       title=${name}
       about=${html`${failing && html`<${StateBadge} state="FAILING" /> `}
-        ${!(failing && job.state === 'WAITING') && html`<${StateBadge} state=${job.state} />`} <span class="id">
+        ${!(failing && job.state === 'WAITING') && html`<${JobState} job=${job} />`} <span class="id">
           ${job.job_id}
         </span> · ${enumLabel('type', spec.on_demand ? 'ON_DEMAND' : job.job_type)} · ${spec.kind}
         ${!job.run?.overrides && !problems.some(isFailure) && !isPastFailure && html`<${InputPreview} of=${job} />`}`}>

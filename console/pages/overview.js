@@ -1,5 +1,5 @@
 // The Overview page: the pauses, and one list of what needs a person, with the approvals as a tab of it. The failures of recovered
-// schedules are folded below it. The counts and charts load after the list.
+// schedules and the recovering alarms are folded below it. The counts and charts load after the list.
 import { plainText } from '../app/ansi.js'
 import { queryString, read } from '../app/api.js'
 import { html } from '../app/html.js'
@@ -25,7 +25,7 @@ import { InputPreview, jobName } from '../components/job-name.js'
 import { lazy } from '../components/lazy.js'
 import { Pauses } from '../components/pauses.js'
 import { Button } from '../components/permissions.js'
-import { isFailure, ProblemBadge, problemText, problemUrl } from '../components/problems.js'
+import { isFailure, ProblemBadge, problemText, problemTone, problemUrl } from '../components/problems.js'
 
 const Activity = lazy(async () => (await import('../components/activity.js')).Activity)
 // The dialogs behind the buttons do not fit in the first page, so a row of failures begins with disabled ones.
@@ -70,6 +70,21 @@ const isCovered = ({ rule, subject }, problems) =>
     (problem) =>
       problem.node_group === subject && (problem.rule === rule || (rule === 'dead_run' && problem.failure_group)),
   )
+
+/**
+ * Whether an alarm only waits to recover, or counts failures that are all closed or belong to recovered schedules.
+ * @param {Api<'Alarm'>} alarm @param {Partial<Api<'ListProblemsResponse'>> | undefined} found @param {string} group the filter of `found`
+ */
+function isRecovering({ rule, subject, recovering }, found, group) {
+  if (recovering) return true
+  if (!found || !['failure_ratio', 'dead_run'].includes(rule) || (group && group !== subject)) return false
+  const { problems = [], incomplete, open_failures_incomplete, read } = found
+  if (incomplete || open_failures_incomplete || read?.consistency === 'STALE') return false
+  // A step can fail in another node group than that of its workflow.
+  return !problems.some(
+    (it) => (it.node_group === subject || it.step) && (it.failure_group || problemTone(it) === 'bad'),
+  )
+}
 
 /** @param {string} text */
 const sentence = (text) => html`<p class="sentence" title=${text}>${text}</p>`
@@ -137,24 +152,31 @@ function problemRow(problem, { isCountCut, hasRecovered }) {
   }
 }
 
-/** @param {Api<'Alarm'>} alarm @returns {Row} */
-const alarmRow = (alarm) => ({
+/** @param {Api<'Alarm'>} alarm @param {{hasRecovered?: boolean}} list @returns {Row} */
+const alarmRow = (alarm, { hasRecovered }) => ({
   key: [alarm.rule, alarm.subject, alarm.local_to].join(' '),
   subject: html`<a class="row" href="/alarms">${alarm.subject}</a><p class="muted">${enumLabel('rule', alarm.rule)}</p>`,
-  cause: html`<${StateBadge} state=${alarm.severity} />${sentence(plainText(alarmText(alarm)))}`,
+  cause: html`<${StateBadge} state=${hasRecovered ? 'RECOVERING' : alarm.severity} />${sentence(plainText(alarmText(alarm)))}`,
   time: html`<${Time} at=${alarm.raised_time} />`,
   action: html`<a class="button" href="/alarms">${t('attention.open.alarm')}</a>`,
 })
 
-/** Critical alarms come first, because they often cause the problems. @param {Partial<Api<'ListProblemsResponse'>>} found @param {Api<'Alarm'>[]} raised */
-function rowsOf({ problems = [], recovered = [] }, raised) {
+/**
+ * Critical alarms come first, because they often cause the problems.
+ * @param {Partial<Api<'ListProblemsResponse'>> | undefined} found @param {Api<'Alarm'>[]} raised @param {string} group
+ */
+function rowsOf(found, raised, group) {
+  const { problems = [], recovered = [] } = found ?? {}
   const known = [...problems, ...recovered]
-  const alarms = raised.filter((alarm) => !isCovered(alarm, known))
-  return [
+  const listed = raised.filter((alarm) => !isCovered(alarm, known))
+  const recovering = listed.filter((alarm) => isRecovering(alarm, found, group))
+  const alarms = listed.filter((alarm) => !recovering.includes(alarm))
+  const all = [
     ...alarms.filter(({ severity }) => severity === 'CRITICAL'),
     ...problems,
     ...alarms.filter(({ severity }) => severity !== 'CRITICAL'),
   ]
+  return { all, recovering }
 }
 
 export default function Overview() {
@@ -170,7 +192,7 @@ export default function Overview() {
     (found?.[tab] || problems.error) && (alarms.data || alarms.error) && (pauses.data || pauses.error),
   )
   const isStale = found?.all.read?.consistency === 'STALE'
-  const all = rowsOf(found?.all ?? {}, alarms.data?.alarms ?? [])
+  const { all, recovering } = rowsOf(found?.all, alarms.data?.alarms ?? [], group)
   const errors = { all: problems.error ?? alarms.error, approvals: problems.error }
   /** @param {unknown} error @param {number} count @param {boolean | undefined} incomplete */
   const countOf = (error, count, incomplete) =>
@@ -205,6 +227,7 @@ export default function Overview() {
             found.all.recovered?.length > 0 &&
             html`<${Recovered} found=${found.all} group=${group} isWhole=${isWhole && found.isWhole} />`
           }
+          ${tab === 'all' && recovering.length > 0 && html`<${Recovering} alarms=${recovering} />`}
           <${Activity} />`
         : html`<p class="loading" role="status">${t('attention.loading')}</p>`
     }`
@@ -247,12 +270,18 @@ function Recovered({ found, group, isWhole }) {
   </details>`
 }
 
+/** @param {{alarms: Api<'Alarm'>[]}} props */
+const Recovering = ({ alarms }) => html`<details class="recovering">
+  <summary>${t('attention.recovering')} <span class="count">${number(alarms.length)}</span></summary>
+  <div><${Rows} label=${t('attention.recovering')} rows=${alarms} isWhole=${true} hasRecovered=${true} /></div>
+</details>`
+
 /**
  * @param {{label: string, rows: (Api<'Problem'> | Api<'Alarm'>)[], isWhole?: boolean, isCountCut?: boolean, hasRecovered?: boolean}} props
  */
 function Rows({ label, rows, isWhole, ...list }) {
   const shown = (isWhole ? rows : rows.slice(0, ROWS_SHOWN)).map((it) =>
-    'code' in it ? problemRow(it, list) : alarmRow(it),
+    'code' in it ? problemRow(it, list) : alarmRow(it, list),
   )
   /** @type {import('../components/common.js').Column<Row>[]} */
   const columns = [

@@ -292,7 +292,9 @@ impl AlarmSelector {
         };
         let call = async |via, request| AlarmServiceClient::new(via).unsilence_alarm(request).await;
         let response = client.call(request.clone(), call).await?;
-        self::print_result(global, &response, &request.rule, &request.subject, "not silenced")
+        // Scripts may compare the result for a single rule, so it keeps its released wording.
+        let result = if self.all { "no longer silenced" } else { "not silenced" };
+        self::print_result(global, &response, &request.rule, &request.subject, result)
     }
 }
 

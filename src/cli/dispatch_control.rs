@@ -12,7 +12,7 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, Record};
 use super::common::output::{Row, Shape, column, print_stderr, printable, warn};
 use super::common::pause::{PauseEndFlags, caller_name, describe_for_group, warn_of_longer_pause};
-use super::group::warn_if_unknown;
+use super::group::warn_if_unknown_with_hint;
 
 /// The polling interval of `--wait`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -25,6 +25,8 @@ const ALL_GROUPS: &str = "*";
 /// Running jobs continue. Runs that become due stay queued until the group is resumed. They do
 /// not count as misfires, but --start-deadline still applies. The pause survives failovers and
 /// restarts. Pausing a group that does not exist yet succeeds with a warning.
+///
+/// By default, only the first occurrence of a schedule waits, and the later ones are skipped.
 ///
 /// A second pause can only lengthen the first: the later end applies, and a pause without an end
 /// removes it.
@@ -186,7 +188,7 @@ impl Pause {
         let request = pb::PauseGroupRequest { node_group: group.clone(), by, reason, idempotency, end };
         let response =
             client.call(request, async |via, request| nodes(via).pause_group(request).await).await?;
-        warn_if_unknown(&client, &group).await;
+        warn_if_unknown_with_hint(&client, &group, hint_at_all("pause", &group)).await;
         let hold = response.hold.as_ref();
         print(global, &response, &group, outcome(response.changed, hold, &group), hold)
     }
@@ -208,10 +210,16 @@ impl Resume {
         let request = pb::ResumeGroupRequest { node_group: group.clone(), idempotency: new_idempotency() };
         let response =
             client.call(request, async |via, request| nodes(via).resume_group(request).await).await?;
-        warn_if_unknown(&client, &group).await;
+        warn_if_unknown_with_hint(&client, &group, hint_at_all("resume", &group)).await;
         warn_of_remaining_pauses(&client, &group).await;
         print(global, &response, &group, outcome(response.changed), None)
     }
+}
+
+/// Suggests `--all` for a name that was probably meant as every node group.
+fn hint_at_all(command: &str, group: &str) -> Option<String> {
+    (group.eq_ignore_ascii_case("all") || group == ALL_GROUPS)
+        .then(|| format!("to {command} every node group, run `raftsman group {command} --all`"))
 }
 
 /// Names the groups that are still paused: this one or, if the name is empty, any. A failed lookup is ignored, because the

@@ -101,6 +101,11 @@ impl GroupCommand {
 ///
 /// The command's result does not depend on this, so a failed lookup is ignored.
 pub(super) async fn warn_if_unknown(client: &JobClient, name: &str) {
+    warn_if_unknown_with_hint(client, name, None).await;
+}
+
+/// Like [`warn_if_unknown`], but `hint` replaces the suggestion of a similar name.
+pub(super) async fn warn_if_unknown_with_hint(client: &JobClient, name: &str, hint: Option<String>) {
     let call = async |via, request| nodes(via).list_node_groups(request).await;
     let Ok(listed) = client.read(pb::ListNodeGroupsRequest::default(), call).await else { return };
     // Pausing a group creates it, so being listed is not enough.
@@ -112,8 +117,9 @@ pub(super) async fn warn_if_unknown(client: &JobClient, name: &str) {
     let used: Vec<&str> =
         listed.node_groups.iter().filter(is_used).map(|group| group.name.as_str()).collect();
     if !used.contains(&name) {
-        let hint = nearest_name(name, used)
-            .map_or_else(|| "see `raftsman group list`".to_owned(), |near| format!("did you mean {near:?}?"));
+        let hint = hint
+            .or_else(|| nearest_name(name, used).map(|near| format!("did you mean {near:?}?")))
+            .unwrap_or_else(|| "see `raftsman group list`".to_owned());
         warn(format_args!(
             "node group {name:?} has no jobs and no TaskTrackers, so no such group is known; {hint}"
         ));

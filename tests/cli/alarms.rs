@@ -4,10 +4,10 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, channel};
 
-use raftsman_test_kit::wait::TIMEOUT;
+use raftsman_test_kit::wait::{self, TIMEOUT};
 use serde_json::Value;
 
-use crate::support::{DevCluster, capture, input};
+use crate::support::{DevCluster, JobTrackers, capture, input};
 
 /// Starts a webhook on loopback, and returns its URL and the bodies that it receives.
 pub(crate) fn webhook() -> (String, Receiver<Value>) {
@@ -162,4 +162,21 @@ fn alarms_are_listed_and_silenced_and_unknown_names_are_rejected() {
         code == 2 && stderr.contains("target: unknown alarm target; no targets are configured"),
         "{stderr}"
     );
+}
+
+#[test]
+fn alarm_whose_condition_has_ended_is_recovering_while_it_stays_raised() {
+    let settings =
+        ["alarms.evaluate_every=50ms", "alarms.no_tasktracker_after=50ms", "alarms.recover_after=1h"];
+    let cluster = JobTrackers::start(&settings);
+    let is_raised_and = |recovering: bool| {
+        let listed = cluster.json(&["alarm", "list", "--rule", "no_tasktracker"]).to_string();
+        listed.contains(r#""raised":true"#) && listed.contains(r#""recovering":true"#) == recovering
+    };
+    cluster.json(&["job", "submit", "echo", "-g", "idle"]);
+    wait::until("the alarm to be raised", || is_raised_and(false));
+    cluster.json(&["job", "bulk", "cancel", "-g", "idle", "--yes"]);
+    wait::until("the alarm to be recovering", || is_raised_and(true));
+    cluster.json(&["job", "submit", "echo", "-g", "idle"]);
+    wait::until("the condition to hold again", || is_raised_and(false));
 }

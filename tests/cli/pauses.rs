@@ -1,5 +1,7 @@
 //! Tests the ends of pauses on the command line, and that every pause can be found.
 
+use raftsman_test_kit::wait;
+
 use crate::support::{DevCluster, http};
 
 fn line_with<'a>(text: &'a str, part: &str) -> &'a str {
@@ -74,4 +76,42 @@ fn bulk_suspension_gives_all_jobs_the_same_end() {
         end(0).is_some() && end(0) == end(1) && end(2).is_none() && listed["more_jobs"] == true,
         "{listed}"
     );
+}
+
+#[test]
+fn messages_of_a_maintenance_window_name_the_pause_of_all_groups() {
+    let dev = DevCluster::start();
+    let (_, _, stderr) = dev.run_line("group pause all");
+    assert!(stderr.contains("`raftsman group pause --all`"), "{stderr}");
+    dev.ok("group pause --all --for 1h");
+    let job = dev.ok("job submit echo -o id");
+    let explain = || dev.ok(&format!("job explain {job}"));
+    wait::until("the job to wait for the pause", || explain().contains("group resume"));
+    let advice = explain();
+    assert!(
+        advice.contains("wait until the pause ends") && advice.contains("group resume --all"),
+        "{advice}"
+    );
+    dev.ok("alarm silence --all");
+    assert!(dev.ok("alarm unsilence --all").contains("no longer silenced"));
+}
+
+#[test]
+fn time_of_day_is_its_next_occurrence() {
+    let dev = DevCluster::start();
+    // The clocks of Berlin advance in the night before 30 March 2031.
+    for (from, to, resolved) in [
+        ("2031-03-29T22:00", "6:00", "2031-03-30T04:00"),
+        ("2031-03-29T22:00", "23:30", "2031-03-29T22:30"),
+        ("2031-03-29T22:00", "22:00", "2031-03-30T20:00"),
+    ] {
+        let (code, _, stderr) =
+            dev.run_line(&format!("job upcoming --tz Europe/Berlin --from {from} --to {to}"));
+        assert!(code == 0 && stderr.contains(&format!("as {resolved}")), "{stderr}");
+    }
+    dev.ok("job upcoming --from 22:00 --to 06:00");
+    assert!(dev.ok("group pause default --until 06:00").contains("UNTIL"));
+    for wrong in ["25:00", "06", "06:"] {
+        assert_eq!(dev.run_line(&format!("job upcoming --to {wrong}")).0, 2, "{wrong}");
+    }
 }

@@ -200,6 +200,8 @@ visit('the state filters agree with the labels, also for a selection', cluster, 
     await until(`${label} lists its jobs`, async () => (await namesOf(page)).join() === jobs.map(({ task }) => task).sort().join())
     assert.deepEqual(await page.locator('tbody .state').allInnerTexts(), jobs.map(() => word))
   }
+  await page.goto(`/jobs/${idle.id}`)
+  await page.locator('main .state.healthy').waitFor()
   await page.goto('/jobs?task=label-&state=FAILED,DEAD&rows=1')
   await page.getByLabel('Select all on this page').check()
   await click(page.getByRole('button', { name: /^Select all matching/ }))

@@ -107,6 +107,50 @@ visit('failures with one cause are counted, listed and dismissed together', clus
   assert.deepEqual(await Promise.all(ids.map(async (id) => Boolean((await jobOf(call, id)).run.dismissed))), [true, true, true, false])
 })
 
+visit('Dismiss all leaves an unknown outcome that its row has not counted', cluster, async ({ page, click, agree, sees }, { call }) => {
+  const fail = async () => {
+    const { id } = await submit(call, 'charge', { at_most_once: true, payload: 'exit 57' })
+    await until(`${id} has ended`, async () => (await jobOf(call, id)).end_time)
+    return id
+  }
+  const ids = [await fail(), await fail()]
+  const json = await call('GET', '/v1/problems')
+  await page.route('**/v1/problems*', (route) => route.fulfill({ json }))
+  await page.goto('/')
+  ids.push(await fail())
+  await click(rowOf(page, 'exit code 57').getByRole('button', { name: 'Dismiss all' }))
+  await page.getByLabel('Reason').fill('checked')
+  await agree('Dismiss')
+  await sees('Dismiss: 2 of 2 done')
+  assert.deepEqual(await Promise.all(ids.map(async (id) => Boolean((await jobOf(call, id)).run.dismissed))), [true, true, false])
+})
+
+visit('recovering alarms are folded, and need no attention', cluster, async ({ page, sees }) => {
+  const alarm = { rule: 'failure_ratio', subject: 'billing', severity: 'CRITICAL', raised: true, text: 'most runs failed' }
+  const failure = { code: 'failed', node_group: 'billing', job_id: '1.0', run_id: '1.0/0', task_id: 'sync', failure_group: '7', description: 'it failed' }
+  let current
+  await page.route('**/v1/problems*', (route) => route.fulfill({ json: { problems: [], ...current.found } }))
+  await page.route('**/v1/alarms?*', (route) => route.fulfill({ json: { alarms: [{ ...alarm, ...current.alarm }] } }))
+  for (current of [
+    { isFolded: false, found: { problems: [failure] } },
+    { isFolded: false, found: { incomplete: true } },
+    { isFolded: false, query: '?group=default' },
+    { isFolded: false, alarm: { rule: 'backlog_age' } },
+    { isFolded: true, found: { problems: [failure] }, alarm: { recovering: true } },
+    { isFolded: true, alarm: { rule: 'backlog_age', recovering: true } },
+    { isFolded: true, alarm: { rule: 'dead_run' } },
+    { isFolded: true, found: { recovered: [failure], recovered_schedules: 1 } },
+  ]) {
+    await page.goto(`/${current.query ?? ''}`)
+    await sees(current.isFolded ? 'Recovering alarms' : 'Critical')
+    assert.equal(await page.locator('.state.critical').count(), Number(!current.isFolded), JSON.stringify(current))
+  }
+  await sees('Nothing needs attention')
+  await page.locator('.recovering summary').click()
+  await sees('Recovering', rowOf(page, alarm.text))
+  await shoot(page, 'recovering alarms')
+})
+
 visit('the code of the advice chooses the button, whatever its command says', cluster, async ({ page, sees }) => {
   const problem = (code, at) => {
     const target = { job_id: `1.${at}`, run_id: `1.${at}/0`, command: 'raftsman job trigger 1.0' }

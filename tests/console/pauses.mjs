@@ -44,6 +44,7 @@ visit('a maintenance window is planned, extended and ended on the Overview', clu
   assert.equal((await jobOf(call, id)).waiting.reason, 'GROUP_PAUSED')
 
   await click('Extend all groups')
+  await sees('Extend the pause of all node groups?')
   await agree('Extend')
   await sees('in 4 hr', pauseOf(page, 'All alarms'))
   assert.equal(lengthOf((await call('GET', '/v1/pauses')).all_groups), 4)
@@ -133,6 +134,9 @@ const afterOutage = () =>
     for (const round of [[...jobs, doubtful, broken], jobs]) await Promise.all(round.map(run))
     scratchFile('database', 'up')
     await Promise.all([...jobs, doubtful].map(run))
+    // An evaluation during the outage raises this alarm, and the next one finds the ratio below the threshold.
+    await until('the failure ratio has fallen', async () =>
+      ((await call('GET', '/v1/alarms?rule=failure_ratio&raised_only=true')).alarms ?? []).every(({ recovering }) => recovering))
     await call('POST', '/v1/groups/default/pause', { by: 'ann', reason: 'database upgrade', end: { after: '7200s' } })
     await call('POST', `/v1/jobs/${(await submit(call, 'invoices', DISTANT)).id}/suspend`, { by: 'bo', reason: 'wrong tax rate' })
     return { ...own, doubtful, broken }

@@ -69,6 +69,22 @@ visit('a bar is as long as its run, and a planned bar as long as usual', cluster
   assert.deepEqual([await minutesOf('succeeded'), await minutesOf('planned')], [[180, 60], [390, 30]])
 })
 
+visit('a row counts all its failures at every width', cluster, async ({ page, sees }, { call }) => {
+  const { task } = await submit(call, 'burnt', every('2h'))
+  const failure = (minutes, at) => ({ run_id: `1.0/${at}`, state: 'DEAD', start_time: inMinutes(minutes), end_time: inMinutes(minutes) })
+  await page.route('**/v1/timeline?*', async (route) => {
+    const json = await (await route.fetch()).json()
+    json.rows[0].runs = [-300, -66, -61, -60].map(failure)
+    await route.fulfill({ json })
+  })
+  for (const width of [1440, 390]) {
+    await page.setViewportSize({ width, height: 800 })
+    await page.goto(`/timeline?search=${task}`)
+    await sees('Failed × 4', rowOf(page, task))
+    assert.equal(await page.locator('.mark-note', { hasText: '×' }).count(), 1)
+  }
+})
+
 visit('a run that is still executing is marked as slow in the timeline and in Schedules', cluster, async ({ page, sees }, { call }) => {
   const [slow, unknown] = [await submit(call, 'rising', DISTANT), await submit(call, 'rising', DISTANT)]
   // One earlier success is too few for a usual duration.

@@ -339,6 +339,7 @@ impl AlarmHandler {
             id: row.id.to_string(),
             job: view.advised_job.as_deref().or(row.extension.job.as_deref()).map(job),
             open_failures: view.open_failures,
+            recovering: self.0.is_recovering(view),
         }
     }
 }

@@ -17,7 +17,7 @@ pub(crate) struct PauseEndFlags {
     /// Resume automatically after this duration, such as 2h
     #[arg(long = "for", value_name = "DURATION", conflicts_with = "resume_at")]
     resume_after: Option<Millis>,
-    /// Resume automatically at this time, such as +2h or 2031-04-05T06:00
+    /// Resume automatically at this time, such as +2h, 06:00 or 2031-04-05T06:00
     #[arg(long = "until", value_name = "TIME")]
     resume_at: Option<FutureTime>,
 }

@@ -3,7 +3,7 @@
 
 use std::str::FromStr;
 
-use jiff::civil::{Date, DateTime};
+use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use raftsman_calendar::normalize_zone;
 use raftsman_domain::{Clock, Millis, SystemClock, Timestamp};
@@ -92,11 +92,13 @@ fn to_timestamp(civil: DateTime, zone: &TimeZone) -> Result<(Timestamp, String),
     Ok((Timestamp::from_millis(ms), name))
 }
 
-/// A time that may be given relative to now: `+2h`, `now`, or a [`TypedTime`].
+/// A time that may be given relative to now: `+2h`, `now`, a time of day such as `06:00`, or a [`TypedTime`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FutureTime {
     At(TypedTime),
     In(Millis),
+    /// The next occurrence of a time of day.
+    Next(Time),
 }
 
 impl FromStr for FutureTime {
@@ -105,10 +107,13 @@ impl FromStr for FutureTime {
         let parsed = match text.strip_prefix('+') {
             Some(duration) => duration.parse().ok().map(FutureTime::In),
             None if text == "now" => Some(FutureTime::In(Millis::ZERO)),
+            None if text.contains(':') && text.chars().all(|c| c.is_ascii_digit() || c == ':') => {
+                format!("{text:0>5}").parse().ok().map(FutureTime::Next)
+            }
             None => text.parse().ok().map(FutureTime::At),
         };
         parsed.ok_or_else(|| {
-            format!("{text:?} is not a time; give one such as +2h, 2031-04-05T06:07:08Z, or 2031-04-05T06:07 in the local time zone")
+            format!("{text:?} is not a time; give one such as +2h, 2031-04-05T06:07:08Z, or 06:00 or 2031-04-05T06:07 in the local time zone")
         })
     }
 }
@@ -119,11 +124,37 @@ impl FutureTime {
     /// # Errors
     /// Fails if the zone is needed and unknown, or if the time is before 1970.
     pub(crate) fn resolve(self, flag: &'static str, tz: Option<&str>) -> Result<Timestamp, Failure> {
+        self.resolve_after(None, flag, tz)
+    }
+
+    /// Like [`FutureTime::resolve`], but a time of day is its first occurrence after `start`, if that is given.
+    ///
+    /// # Errors
+    /// The same.
+    pub(crate) fn resolve_after(
+        self,
+        start: Option<Timestamp>,
+        flag: &'static str,
+        tz: Option<&str>,
+    ) -> Result<Timestamp, Failure> {
         match self {
             FutureTime::At(time) => time.resolve(flag, tz),
             FutureTime::In(duration) => Ok(SystemClock.wall() + duration),
+            FutureTime::Next(time) => {
+                let zone = tz.map_or_else(|| Ok(TimeZone::system()), named_zone)?;
+                let next = next_occurrence(time, start.unwrap_or_else(|| SystemClock.wall()), zone)
+                    .map_err(|error| Failure::usage(flag, error.to_string()))?;
+                TypedTime::Civil(next).resolve(flag, tz)
+            }
         }
     }
+}
+
+fn next_occurrence(time: Time, after: Timestamp, zone: TimeZone) -> Result<DateTime, jiff::Error> {
+    let after = jiff::Timestamp::from_millisecond(i64::try_from(after.as_millis()).unwrap_or(i64::MAX))?;
+    let day = zone.to_datetime(after).date();
+    let is_ahead = day.to_datetime(time).to_zoned(zone)?.timestamp() > after;
+    Ok(if is_ahead { day } else { day.tomorrow()? }.to_datetime(time))
 }
 
 /// An absolute time such as `2031-04-05T06:07:08Z`, or a duration before now such as `15m`.

@@ -201,7 +201,10 @@ fn facts(problem: &pb::Problem) -> Vec<String> {
 /// The server's remedy concerns one run. The selection stands for all runs that the entry counts, and for no later ones.
 fn fixes(global: &GlobalOptions, problem: &pb::Problem) -> Vec<String> {
     let pb::Problem { failure_selection: selection, runs, remedy, .. } = problem;
-    let group = if selection.is_empty() { &problem.failure_group } else { selection };
+    // An older JobTracker sends fewer selections. The whole group would include unknown outcomes that nobody has checked.
+    let whole_group = if problem.outcome_unknown { "" } else { problem.failure_group.as_str() };
+    let choices = [problem.dismiss_selection.as_str(), selection.as_str(), whole_group];
+    let group = choices.into_iter().find(|it| !it.is_empty()).unwrap_or_default();
     let bulk = |action: &str, flags: &str| {
         let scope = quoted(&problem.node_group);
         global.suggested_command(format_args!("job bulk {action} -g {scope} --failure-group {group}{flags}"))

@@ -27,14 +27,14 @@ use super::metadata_flags::MetadataFilter;
 ///
 /// Examples:
 ///   raftsman job upcoming --to +2h
-///   raftsman job upcoming -g reports --from +6h --to +14h --all
+///   raftsman job upcoming -g reports --from 22:00 --to 06:00 --all
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Upcoming {
-    /// Start of the range: 2031-04-05T06:07:08Z, "2031-04-05 06:07", or +2h for two hours from now. Default: now
+    /// Start of the range: 2031-04-05T06:07:08Z, "2031-04-05 06:07", 22:00, or +2h for two hours from now. Default: now
     #[arg(long, value_name = "TIME")]
     from: Option<FutureTime>,
-    /// End of the range, which is not included. Default: 24 hours after the start
+    /// End of the range, which is not included; 06:00 is the next one after the start. Default: 24 hours after the start
     #[arg(long, value_name = "TIME")]
     to: Option<FutureTime>,
     /// Time zone of a --from or --to without an offset. Default: the local zone
@@ -64,10 +64,9 @@ const COLUMNS: [Column; 10] = [
 
 impl Upcoming {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
-        let resolve = |time: Option<FutureTime>, flag| {
-            time.map(|time| time.resolve(flag, self.tz.as_deref())).transpose()
-        };
-        let (from, to) = (resolve(self.from, "--from")?, resolve(self.to, "--to")?);
+        let tz = self.tz.as_deref();
+        let from = self.from.map(|time| time.resolve("--from", tz)).transpose()?;
+        let to = self.to.map(|time| time.resolve_after(from, "--to", tz)).transpose()?;
         if let Some((from, to)) = from.zip(to)
             && to <= from
         {

@@ -17,7 +17,7 @@ use super::AlarmOptions;
 use crate::node_state::alarms::{AlarmKey, AlarmRows};
 
 /// How often the row of an alarm that stays raised is refreshed.
-const REFRESH_AFTER: Millis = Millis::from_secs(60);
+pub(super) const REFRESH_AFTER: Millis = Millis::from_secs(60);
 
 /// A rule whose value has reached its threshold or is close to it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -22,6 +22,7 @@ mod member_ages;
 #[cfg(any(test, feature = "test-support"))]
 pub mod offline;
 mod readings;
+mod recovering;
 #[cfg(feature = "server")]
 mod removed_members;
 mod rules;
@@ -30,6 +31,7 @@ mod token_expiry;
 mod view;
 mod window;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use raftsman_domain::Millis;
@@ -157,6 +159,7 @@ impl AlarmMonitor {
         let term = tracker.leader().map(|leader| leader.term);
         if term != self.term {
             self.cluster.reset();
+            tracker.alarms().recovering.send_modify(BTreeSet::clear);
             self.jobs = JobMonitor::new(now.monotonic);
             self.term = term;
         }
@@ -172,6 +175,7 @@ impl AlarmMonitor {
         tracker.with_state(|machine| readings::exclude_dead_children(machine, since, &mut dead_runs));
         let recent = RecentRuns { failures: self.window.within(thresholds.failure_window), dead_runs };
         let found = rules::evaluate_cluster(&readings, &recent, &self.options);
+        tracker.note_recovering(&known, &found);
         let changes = self.cluster.step(now, &self.options, found, &known);
         if changes.is_empty() {
             return Ok(());

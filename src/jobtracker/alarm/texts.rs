@@ -128,7 +128,8 @@ fn bulk_advice(health: &Health<'_>, failure: &OpenFailure, open: &OpenFailures) 
     }
     let (first, last) = (*ends.iter().min()?, *ends.iter().max()?);
     let first = open.is_incomplete.then_some(first);
-    let selection = FailureSelection::Counted { group: failure.group.clone(), first, last };
+    let selection =
+        FailureSelection::Counted { group: failure.group.clone(), first, last, outcome_unknown: false };
     let (count, group) = (ends.len(), shell_word(failure.spec.node_group.as_str()));
     Some(format!(
         "fix the cause, and retry its {count} runs with `raftsman job bulk retry -g {group} --failure-group {selection}`"

@@ -50,9 +50,19 @@ impl Problem {
         if self.outcome_unknown || self.cause == Cause::Restore {
             return None;
         }
+        self.dismiss_selection()
+    }
+
+    /// Selects the counted failures, and no later ones.
+    pub fn dismiss_selection(&self) -> Option<FailureSelection> {
         let (counted, group) = (self.counted.as_ref()?, self.failure_group.clone()?);
         let first = counted.is_incomplete.then_some(counted.first);
-        Some(FailureSelection::Counted { group, first, last: counted.last })
+        Some(FailureSelection::Counted {
+            group,
+            first,
+            last: counted.last,
+            outcome_unknown: self.outcome_unknown,
+        })
     }
 }
 
@@ -84,6 +94,7 @@ impl Health<'_> {
             last_time: counted.map(|counted| timestamp(counted.last.0)),
             examples: examples.map(|failure| self.example(failure)).collect(),
             failure_selection: problem.failure_selection().map(|it| it.to_string()).unwrap_or_default(),
+            dismiss_selection: problem.dismiss_selection().map(|it| it.to_string()).unwrap_or_default(),
             ..problem.outline()
         }
     }

@@ -1,6 +1,6 @@
 //! The alarms that exist only on this node, and the signal that wakes the notification targets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[cfg(feature = "server")]
 use parking_lot::Mutex;
@@ -30,6 +30,8 @@ pub(crate) struct Alarms {
     /// On a follower, a recent copy of the leader's delivery errors by target.
     #[cfg(feature = "server")]
     pub(crate) leader_errors: Mutex<BTreeMap<String, String>>,
+    /// On the leader, the raised alarms whose condition did not hold at the last evaluation.
+    pub(crate) recovering: watch::Sender<BTreeSet<AlarmKey>>,
     /// Changes whenever a target may have a notification to send.
     pub(crate) changed: watch::Sender<u64>,
     #[cfg(feature = "server")]
@@ -42,6 +44,7 @@ impl Alarms {
         let _ = options;
         Alarms {
             local: watch::Sender::new(LocalAlarms::default()),
+            recovering: watch::Sender::new(BTreeSet::new()),
             #[cfg(feature = "server")]
             of_members: Mutex::default(),
             #[cfg(feature = "server")]

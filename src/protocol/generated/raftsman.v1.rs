@@ -1412,6 +1412,7 @@ pub struct Advice {
     /// About `job_id`: `trigger`, `backfill`, `resume` and `cancel`.
     /// About `node_group`: `start_tasktracker`, `undrain`, `add_slots`, `resume_group`, `create_gate`, `set_gate`,
     /// `release_key` and `reset_breaker`.
+    /// About the cluster: `resume_all_groups`.
     /// Without an effect: `inspect` (a run or job), `show_calendar` and `check_cluster`.
     #[prost(string, tag = "1")]
     pub code: ::prost::alloc::string::String,
@@ -2396,6 +2397,10 @@ pub struct Problem {
     /// True if the job is periodic or on demand. Its failures never share a problem with those of other jobs.
     #[prost(bool, tag = "29")]
     pub periodic: bool,
+    /// Like `failure_selection`, but also set if the runs may have done their work. Use it only to dismiss them. Only
+    /// ListProblems returns it.
+    #[prost(string, tag = "30")]
+    pub dismiss_selection: ::prost::alloc::string::String,
 }
 /// One of the failed runs that a problem stands for.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6892,6 +6897,10 @@ pub struct Alarm {
     /// dismissed or retried. Unset for other alarms, and if there are too many failures to count.
     #[prost(int64, optional, tag = "17")]
     pub open_failures: ::core::option::Option<i64>,
+    /// True if the alarm is still raised, but its value is below the threshold or its condition has ended. Never set for an
+    /// alarm about a job. For a local alarm, and on a follower, it can be about a minute out of date.
+    #[prost(bool, tag = "18")]
+    pub recovering: bool,
 }
 /// The job and run that caused an alarm.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -51,6 +51,24 @@ fn open_failures_are_dismissed_by_their_cause() {
 }
 
 #[test]
+fn dismissal_of_unknown_outcomes_leaves_later_ones_open() {
+    let dev = DevCluster::start();
+    let fail = || {
+        let job = dev.ok("job submit sh --payload false --at-most-once -o id");
+        assert_ne!(dev.run_line(&format!("job wait {job}")).0, 0);
+        job
+    };
+    fail();
+    fail();
+    let problems = dev.ok("job problems");
+    assert!(problems.contains("outcome is unknown") && !problems.contains("bulk retry"), "{problems}");
+    let group = problems.split_whitespace().skip_while(|word| *word != "--failure-group").nth(1).unwrap();
+    let later = fail();
+    dev.ok(&format!("job bulk dismiss -g default --failure-group {group} --reason checked --yes"));
+    assert_eq!(dev.ok("job list --open-failures -o id"), format!("{later}/0"));
+}
+
+#[test]
 fn failed_jobs_are_retried_by_their_state() {
     let dev = DevCluster::start();
     let (_, job, _) = dev.run(&["job", "submit", "sh", "--payload", "sleep 600", "-o", "id"]);

@@ -49,6 +49,7 @@ pub enum Action {
     Undrain(NodeGroup, Option<Identity>),
     AddSlots(NodeGroup, Option<Identity>),
     ResumeGroup(NodeGroup),
+    ResumeAllGroups,
     CreateGate(NodeGroup, String),
     /// `limit` is the name of an option of `gate set`.
     SetGate {
@@ -99,6 +100,7 @@ impl Action {
             Action::Undrain(..) => "undrain",
             Action::AddSlots(..) => "add_slots",
             Action::ResumeGroup(_) => "resume_group",
+            Action::ResumeAllGroups => "resume_all_groups",
             Action::CreateGate(..) => "create_gate",
             Action::SetGate { .. } => "set_gate",
             Action::ReleaseKey { .. } => "release_key",
@@ -180,6 +182,7 @@ impl Action {
                     worker(identity.as_ref())
                 )
             }
+            Action::ResumeAllGroups => "group resume --all".to_owned(),
             Action::ResumeGroup(group) => format!("group resume {}", operand(group.as_str())),
             Action::CreateGate(group, gate) => {
                 format!("gate set {} {} <former options>", shell_word(gate), in_group(group))
@@ -259,6 +262,7 @@ impl Action {
             | Action::StartScriptWorker(group, ..)
             | Action::StartHttpWorker(group, ..)
             | Action::ResumeGroup(group) => of_group(group, ""),
+            Action::ResumeAllGroups => plain,
             Action::Undrain(group, identity) | Action::AddSlots(group, identity) => {
                 of_group(group, identity.as_ref().map_or("", Identity::as_str))
             }

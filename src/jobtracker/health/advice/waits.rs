@@ -107,9 +107,7 @@ impl Health<'_> {
             (_, WaitReason::Drained) => {
                 Advice::new("undrain a TaskTracker with", Action::Undrain(group, pin))
             }
-            (_, WaitReason::GroupPaused) => {
-                Advice::new("resume the node group with", Action::ResumeGroup(group))
-            }
+            (_, WaitReason::GroupPaused) => self.advice_for_pause(group)?,
             (_, WaitReason::Suspended) => self.advice_for_suspension(job)?,
             (_, WaitReason::Retry) if live.is_queued() => {
                 Advice::new("wait for the earlier runs, which are listed by", Action::Runs(job))
@@ -143,6 +141,18 @@ impl Health<'_> {
             )
         } else {
             Advice::new("resume the job with", Action::Resume(job))
+        })
+    }
+
+    /// Resuming one group would take it out of a maintenance window, so the advice names the pause that holds it.
+    fn advice_for_pause(&self, group: NodeGroup) -> Result<Advice, BaseError> {
+        let pause = self.rows.group_pause(&group)?;
+        let has_end = pause.as_ref().is_some_and(|pause| pause.hold.until().is_some());
+        let wait = if has_end { "wait until the pause ends, or " } else { "" };
+        Ok(if pause.is_some_and(|pause| pause.is_of_all_groups) {
+            Advice::new(format!("{wait}resume all node groups with"), Action::ResumeAllGroups)
+        } else {
+            Advice::new(format!("{wait}resume the node group with"), Action::ResumeGroup(group))
         })
     }
 
