@@ -64,7 +64,11 @@ pub(super) fn add(
         if notification.pending.transition == AlarmTransition::Recovered {
             // Counting failures is too expensive to repeat for the event of every job.
             if target.takes_incidents() || notification.alarm.is_rate() {
-                notification.ending = ending::of(snapshot, notification.alarms())?;
+                notification.ending = ending::of(snapshot, target, notification.alarms())?;
+            }
+            if target.is_chat_or_mail() {
+                notification.failing_again = ending::failing_again(snapshot, notification.alarms())?;
+                notification.ending.is_unresolved |= !notification.failing_again.is_empty();
             }
         } else if let Some(run) = notification.alarm.row.extension.job.as_ref().and_then(|job| job.run) {
             notification.log = run_log::last_lines(snapshot.rows, run)?;
@@ -74,7 +78,7 @@ pub(super) fn add(
                 && notification.pending.times > 0
                 && target.takes_incidents()
             {
-                let counted = ending::of(snapshot, notification.alarms())?;
+                let counted = ending::of(snapshot, target, notification.alarms())?;
                 notification.ending = ending::Ending { is_unresolved: false, ..counted };
             }
         }
@@ -95,6 +99,7 @@ fn run_details(snapshot: &Snapshot<'_>, job: &AlarmJob) -> Result<RunDetails, Ba
         hosts: job.run.map(|run| hosts::of(snapshot.rows, run)).transpose()?.unwrap_or_default(),
         failed_at: failed.as_ref().map(|row| row.ended),
         has_new_error: false,
+        is_sharded: spec.as_ref().is_some_and(|spec| spec.extension.sharding.is_some()),
         description: spec.as_ref().map(|spec| spec.extension.description.clone()).unwrap_or_default(),
         failure_group: spec.zip(failed.as_ref()).map(|(spec, row)| failure_group((job.job, &spec), row)),
         new_causes: Vec::new(),

@@ -1,16 +1,18 @@
 //! Decides whether the end of alarms is a recovery. An alarm also ends when its window passes, or when its job is paused,
 //! cancelled or has failed in another way.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raftsman_domain::{AlarmRule, RunId, Scope};
 use raftsman_state_machine::query::failures::FailureState;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
-use raftsman_state_machine::schema::row::FinalState;
-use raftsman_state_machine::{BaseError, Order, RunState};
+use raftsman_state_machine::schema::row::{FinalState, Row};
+use raftsman_state_machine::{BaseError, Key, Order, RunState};
 
 use super::AlarmView;
 use super::snapshot::Snapshot;
+use crate::node_state::alarm_targets::Target;
 
 /// What remains after alarms have ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,7 +26,11 @@ pub(super) struct Ending {
 }
 
 /// Judges one alarm, or the members of an incident.
-pub(super) fn of(snapshot: &Snapshot<'_>, alarms: &[Arc<AlarmView>]) -> Result<Ending, BaseError> {
+pub(super) fn of(
+    snapshot: &Snapshot<'_>,
+    target: &Target,
+    alarms: &[Arc<AlarmView>],
+) -> Result<Ending, BaseError> {
     let is_all_context = alarms.iter().all(|alarm| alarm.is_context());
     let alarms: Vec<&AlarmView> =
         alarms.iter().map(Arc::as_ref).filter(|it| is_all_context || !it.is_context()).collect();
@@ -50,11 +56,33 @@ pub(super) fn of(snapshot: &Snapshot<'_>, alarms: &[Arc<AlarmView>]) -> Result<E
         };
     }
     for alarm in alarms {
-        let is_over =
-            if alarm.is_rate() { is_made_up_for(snapshot, alarm)? } else { is_resolved(snapshot, alarm)? };
+        let is_over = if alarm.is_rate() {
+            is_made_up_for(snapshot, alarm)?
+        } else {
+            is_resolved(snapshot, target, alarm)?
+        };
         ending.is_unresolved |= !is_over;
     }
     Ok(ending)
+}
+
+/// Returns the jobs whose `job_failed` alarm has ended and has since been raised again.
+pub(super) fn failing_again(
+    snapshot: &Snapshot<'_>,
+    alarms: &[Arc<AlarmView>],
+) -> Result<Vec<AlarmJob>, BaseError> {
+    let mut jobs = BTreeMap::new();
+    for alarm in alarms.iter().filter(|it| it.rule == AlarmRule::JobFailed && !it.row.is_raised()) {
+        if let Some(Row::Alarm(current)) =
+            snapshot.rows.get(&Key::Alarm(alarm.rule, alarm.subject.clone()))?
+            && current.is_raised()
+            && let Some(job) = current.extension.job.as_deref()
+            && Some(job.job) == alarm.job_id()
+        {
+            jobs.insert(job.job, job.clone());
+        }
+    }
+    Ok(jobs.into_values().collect())
 }
 
 /// Whether the one-shot job that the alarm names has succeeded since. A dismissal, a deletion or retention also leaves no
@@ -66,7 +94,7 @@ fn is_made_up_for(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<bool, Ba
     Ok(matches!(last, Some(RunState::Ended(row)) if row.final_state == FinalState::Succeeded))
 }
 
-fn is_resolved(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<bool, BaseError> {
+fn is_resolved(snapshot: &Snapshot<'_>, target: &Target, alarm: &AlarmView) -> Result<bool, BaseError> {
     if !snapshot.options.is_enabled(alarm.rule)
         || alarm.rule == AlarmRule::SignalUnread
         || alarm.has_mixed_causes()
@@ -81,12 +109,14 @@ fn is_resolved(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<bool, BaseE
     }
     let Some(group) = alarm.node_group() else { return Ok(true) };
     let trackers = || snapshot.rows.trackers_of(&group, snapshot.load);
+    // An email can follow the recovery by minutes, and a pause that began in between has not ended the alarm.
+    let is_later = |since| target.is_chat_or_mail() && alarm.row.recovered.is_some_and(|at| at < since);
     Ok(match (alarm.rule, alarm.row.extension.job.as_deref()) {
         (AlarmRule::FeedbackBacklog, _) => true,
         (AlarmRule::TaskTrackerOffline, _) => trackers()?
             .iter()
             .any(|it| it.row.is_online() && alarm.subject.as_str() == format!("{group}/{}", it.identity)),
-        _ if snapshot.rows.paused(&group)?.is_some() => false,
+        _ if snapshot.rows.paused(&group)?.is_some_and(|pause| !is_later(pause.since)) => false,
         (_, Some(job)) => works_again(snapshot, alarm, job)?,
         (_, None) => trackers()?.iter().any(|it| it.row.is_online() && !it.row.is_draining()),
     })

@@ -7,7 +7,10 @@
 mod error_parts;
 mod local_time;
 
+use std::collections::BTreeSet;
+
 use raftsman_domain::presentation::{error_line, is_generated_task_id, shortened, terminal_text};
+use raftsman_domain::workflow::SHARDS_STEP;
 use raftsman_domain::{AlarmRule, AlarmSeverity, Timestamp};
 use raftsman_protocol::truncate_utf8;
 use raftsman_state_machine::schema::alarm::AlarmTransition;
@@ -24,6 +27,8 @@ use crate::health::option;
 
 /// The room for the names of affected jobs, which is a third of the smallest chat message.
 const JOBS_BYTES_MAX: usize = 700;
+/// The room for the names of the jobs that still fail, or fail again, when others have recovered.
+const FAILING_BYTES_MAX: usize = 250;
 /// The room for the names of tripped keys.
 const KEYS_BYTES_MAX: usize = 400;
 /// The room for each of a broadcast's two lists of hosts.
@@ -80,6 +85,7 @@ impl NotificationSource {
             lines.extend((!description.is_empty()).then(|| format!("description: {description}")));
         }
         lines.extend(incident_lines(notification));
+        lines.extend(failing_lines(notification));
         lines.push(notification.times());
         lines.extend(notification.id_lines());
         lines
@@ -100,7 +106,7 @@ impl NotificationSource {
 
 /// Returns the error and, unless it is over, everything that helps to understand it.
 fn failure_lines(notification: &Notification, log_lines_max: usize) -> Vec<String> {
-    let (error, run) = (notification.error_line(), &notification.run);
+    let (error, run) = (notification.shown_error(), &notification.run);
     if notification.pending.transition == AlarmTransition::Recovered {
         return Vec::from_iter((!error.is_empty()).then(|| format!("last error: {error}")));
     }
@@ -193,7 +199,9 @@ impl Notification {
             Some(_) => local_time(at, self.run.time_zone.as_deref()),
             None => at.to_string(),
         };
-        let (raised, recovered) = self.period();
+        let (began, recovered) = self.period();
+        // The incident can be older than the job's present failure.
+        let raised = if self.named_job().is_some() { self.alarm.row.raised } else { began };
         let later = match (recovered, self.run.failed_at) {
             (Some(at), _) if self.ending.is_unresolved => format!(", ended {}", time(at)),
             (Some(at), _) => format!(", recovered {}", time(at)),
@@ -253,6 +261,15 @@ impl Notification {
 
     fn error_line(&self) -> String {
         error_line(self.error())
+    }
+
+    /// Returns the error line for a chat or an email, which names no step that the job's author has not written.
+    fn shown_error(&self) -> String {
+        let line = self.error_line();
+        match line.strip_prefix(&format!("step {SHARDS_STEP} failed: ")) {
+            Some(rest) if self.run.is_sharded => rest.to_owned(),
+            Some(_) | None => line,
+        }
     }
 
     /// A notification that was delayed until after the recovery does not ask for a retry.
@@ -317,7 +334,7 @@ fn mail_subject(notifications: &[Notification]) -> String {
         1 => String::new(),
         all => format!(" and {} more", all - 1),
     };
-    let error = shortened(&worst.error_line(), SUBJECT_ERROR_CHARS_MAX);
+    let error = shortened(&worst.shown_error(), SUBJECT_ERROR_CHARS_MAX);
     let is_shown = !error.is_empty() && worst.pending.transition == AlarmTransition::Raised;
     let error = if is_shown { format!(": {error}") } else { String::new() };
     format!("[raftsman] {} {} {}{more}{error}", status_label(worst), worst.alarm.rule, worst.alarm.subject)
@@ -338,25 +355,59 @@ fn incident_lines(notification: &Notification) -> Vec<String> {
         return Vec::new();
     };
     let is_obvious = incident.cause == cause::of_alarm(alarm.rule, &alarm.subject)
+        || alarm.job_id().is_some_and(|job| cause::is_only(&incident.cause, job))
         || incident.quotes_error() && !notification.error().is_empty();
     let mut lines = Vec::from_iter((!is_obvious).then(|| format!("caused by {}", incident.cause)));
     if report.jobs.len() <= usize::from(notification.job().is_some()) {
         return lines;
     }
-    // Jobs with generated ids share the name of their kind.
+    let names = counted_list(report.jobs.iter().map(full_name), JOBS_BYTES_MAX);
+    let bound = if report.has_more_jobs { "at least " } else { "" };
+    let label = if report.is_update {
+        "further affected"
+    } else if report.remaining.is_empty() || notification.ending.is_unresolved {
+        "affected"
+    } else {
+        "recovered"
+    };
+    lines.push(format!("{label} jobs ({bound}{}): {names}", report.jobs.len()));
+    lines
+}
+
+/// Names what is not back to normal at the time of a recovery.
+fn failing_lines(notification: &Notification) -> Vec<String> {
+    let mut remaining = BTreeSet::new();
+    for alarm in notification.incident.iter().flat_map(|report| &report.remaining) {
+        let name = match alarm.row.extension.job.as_deref() {
+            Some(job) if !alarm.is_trip() => full_name(job),
+            Some(_) | None => cause::of_alarm(alarm.rule, &alarm.subject),
+        };
+        // A job can have several alarms.
+        remaining.insert((name, alarm.job_id()));
+    }
+    let again = Vec::from_iter(notification.failing_again.iter().map(full_name));
+    let lists =
+        [("still failing", remaining.into_iter().map(|(name, _)| name).collect()), ("failing again", again)];
+    let line = |(label, names): (&str, Vec<String>)| {
+        format!("{label} ({}): {}", names.len(), counted_list(names.into_iter(), FAILING_BYTES_MAX))
+    };
+    lists.into_iter().filter(|(_, names)| !names.is_empty()).map(line).collect()
+}
+
+fn full_name(job: &AlarmJob) -> String {
+    format!("{}/{}", job.node_group, name(job))
+}
+
+/// Lists each name once, because jobs with generated ids share the name of their kind.
+fn counted_list(all: impl Iterator<Item = String>, bytes_max: usize) -> String {
     let mut names = Vec::<(String, usize)>::new();
-    for job in &report.jobs {
-        let name = format!("{}/{}", job.node_group, name(job));
+    for name in all {
         match names.iter_mut().find(|(known, _)| *known == name) {
             Some((_, count)) => *count += 1,
             None => names.push((name, 1)),
         }
     }
-    let names = list(&names, JOBS_BYTES_MAX);
-    let bound = if report.has_more_jobs { "at least " } else { "" };
-    let further = if report.is_update { "further " } else { "" };
-    lines.push(format!("{further}affected jobs ({bound}{}): {names}", report.jobs.len()));
-    lines
+    list(&names, bytes_max)
 }
 
 /// Lists as many names as fit, each with the number of things that have it, and counts the rest.
@@ -448,6 +499,21 @@ mod tests {
 
             Sent by JobTracker n1 of cluster c1.
         "#]].assert_eq(&format!("{subject}\n{text}"));
+    }
+
+    #[test]
+    fn message_about_a_job_has_the_time_of_its_own_alarm() {
+        let (earlier, mut failure) = (job_failure("stock", "", &[]), job_failure("invoices", "", &[]));
+        Arc::make_mut(&mut failure.alarm).row.raised = Timestamp::from_millis(60_000);
+        failure.incident = Some(super::super::notification::IncidentReport {
+            members: vec![Arc::clone(&failure.alarm), earlier.alarm],
+            covered: vec![failure.clone()],
+            jobs: Vec::new(),
+            has_more_jobs: false,
+            is_update: false,
+            remaining: Vec::new(),
+        });
+        assert_eq!(failure.times(), "raised 1970-01-01 00:01:00 UTC");
     }
 
     #[test]

@@ -30,6 +30,8 @@ pub(super) struct Notification {
     pub(super) run: RunDetails,
     /// For a recovery, what remains. It is read just before sending.
     pub(super) ending: Ending,
+    /// For a recovery that people get late, the jobs that have failed again by then.
+    pub(super) failing_again: Vec<AlarmJob>,
     pub(super) incident: Option<IncidentReport>,
 }
 
@@ -41,6 +43,8 @@ pub(super) struct RunDetails {
     /// The time zone of the job's schedule.
     pub(super) time_zone: Option<String>,
     pub(super) hosts: Hosts,
+    /// Whether the job is sharded or a broadcast, so that its only step is not one that its author has named.
+    pub(super) is_sharded: bool,
     /// When the run ended, if it has failed and is still retained.
     pub(super) failed_at: Option<Timestamp>,
     /// Whether a schedule now fails with an error that is new to a target that knows its alarm.
@@ -68,6 +72,8 @@ pub(super) struct IncidentReport {
     pub(super) has_more_jobs: bool,
     /// Whether the members have joined an incident that the target already knows.
     pub(super) is_update: bool,
+    /// The alarms that keep the incident open, if the members have recovered before its end.
+    pub(super) remaining: Vec<Arc<AlarmView>>,
 }
 
 impl Notification {
@@ -79,6 +85,7 @@ impl Notification {
             log: Vec::new(),
             run: RunDetails::default(),
             ending: Ending::default(),
+            failing_again: Vec::new(),
             incident: None,
         }
     }

@@ -262,6 +262,11 @@ fn shortage(group: &NodeGroup) -> String {
     format!("too few free slots in node group {group}")
 }
 
+/// Whether the cause says no more than that this job has failed or is delayed.
+pub(in crate::alarm::delivery) fn is_only(cause: &str, job: JobId) -> bool {
+    cause == failure_of(job) || cause == delay_of(job)
+}
+
 fn failure_of(job: JobId) -> String {
     format!("a failure of job {job}")
 }

@@ -92,7 +92,6 @@ fn handled_failures(
 /// Whether a member shows that its cause still existed when the new alarm was raised. The alarm of a daily job lasts until
 /// tomorrow, and must not hide a second outage today.
 fn shows_cause_persists(member: &AlarmView, new: &AlarmView, window: Millis) -> bool {
-    let job = |alarm: &AlarmView| alarm.row.extension.job.as_ref().map(|job| job.job);
     let is_about_a_job = member.rule.is_about_jobs();
     let observed = match Role::of(member.rule) {
         Role::Symptom if is_about_a_job && member.rule != AlarmRule::JobSlow => member.row.raised,
@@ -103,5 +102,5 @@ fn shows_cause_persists(member: &AlarmView, new: &AlarmView, window: Millis) -> 
         Role::Alone | Role::Obstacle | Role::Symptom => new.row.raised,
     };
     member.row.recovered.is_none_or(|at| at > new.row.raised)
-        && (new.row.raised.since(observed) <= window || is_about_a_job && job(member) == job(new))
+        && (new.row.raised.since(observed) <= window || is_about_a_job && member.job_id() == new.job_id())
 }

@@ -18,6 +18,8 @@ use super::new_causes::{UPDATE_DELAY_MAX, UPDATE_DELAY_MIN};
 use super::{AlarmView, Role};
 use crate::node_state::alarm_targets::Target;
 
+mod partial_recovery;
+
 /// What a target's next round has to do.
 #[derive(Clone, Debug, Default)]
 pub(in crate::alarm::delivery) struct Outbox {
@@ -70,7 +72,7 @@ impl Outbox {
             let may_grow = first_ungrouped.is_some()
                 && incident.recovered.iter().any(|it| it.alarm.row.recovered >= first_ungrouped);
             if !may_grow && !incident.members.iter().all(is_young) {
-                incident.fill(&mut outbox, now);
+                incident.fill(&mut outbox, now, gather_for);
             }
         }
         outbox
@@ -89,7 +91,7 @@ impl Outbox {
     ) -> Result<(), BaseError> {
         for message in std::mem::take(&mut self.messages) {
             if is_timed_end(&message, target)
-                && ending::of(snapshot, message.alarms())?.open_failures > Some(0)
+                && ending::of(snapshot, target, message.alarms())?.open_failures > Some(0)
             {
                 self.absorbed.push(message);
             } else {
@@ -158,7 +160,7 @@ impl<'a> TargetIncident<'a> {
         }
     }
 
-    fn fill(mut self, outbox: &mut Outbox, now: Timestamp) {
+    fn fill(mut self, outbox: &mut Outbox, now: Timestamp, gather_for: Millis) {
         let ongoing = self.ongoing();
         let is_announced = self.is_announced();
         if is_announced {
@@ -167,27 +169,23 @@ impl<'a> TargetIncident<'a> {
         }
         let is_reminder_due =
             self.reminders.iter().any(|due| ongoing.iter().any(|it| it.row.id == due.alarm.row.id));
-        let cover = |alarm: &Arc<AlarmView>, transition| {
-            let last =
-                alarm.row.last_notification(&self.target.name).filter(|last| last.transition == transition);
-            Notification::new(
-                Arc::clone(alarm),
-                PendingNotification { transition, times: last.map_or(0, |last| last.times) },
-            )
-        };
-        let (joined, unnamed): (Vec<_>, Vec<_>) =
-            self.raised.iter().cloned().partition(|raised| is_announced && self.needs_update(&raised.alarm));
+        let (joined, unnamed): (Vec<_>, Vec<_>) = self
+            .raised
+            .iter()
+            .cloned()
+            .partition(|raised| is_announced && self.needs_update(&raised.alarm, &ongoing));
         if is_announced {
             outbox.absorbed.extend(unnamed);
             if !is_reminder_due {
-                outbox.messages.extend(self.update(&joined, now));
+                let update = self.update(&joined, now, gather_for);
+                outbox.messages.extend(update.or_else(|| self.partial_recovery(&ongoing, now)));
             }
         } else {
             outbox.messages.extend(message(&self.members, self.raised.clone()));
         }
         if ongoing.is_empty() && !self.recovered.is_empty() {
             let context = self.members.iter().filter(|alarm| alarm.row.is_raised());
-            let closed = context.map(|alarm| cover(alarm, AlarmTransition::Recovered));
+            let closed = context.map(|alarm| self.cover(alarm, AlarmTransition::Recovered));
             outbox
                 .messages
                 .extend(message(&self.members, self.recovered.iter().cloned().chain(closed).collect()));
@@ -195,16 +193,25 @@ impl<'a> TargetIncident<'a> {
         // Unless an ongoing alarm is going to report the end, the recoveries wait for it.
         let is_known = |alarm: &Arc<AlarmView>| joined.iter().all(|it| it.alarm.row.id != alarm.row.id);
         if is_announced && ongoing.iter().any(|alarm| alarm.row.notifies_recovery() && is_known(alarm)) {
-            outbox.absorbed.extend_from_slice(&self.recovered);
+            let unreported = self.recovered.iter().filter(|it| !self.reports_recovery_of(&it.alarm));
+            outbox.absorbed.extend(unreported.cloned());
         }
         if is_announced && is_reminder_due {
             let mut audible: Vec<_> =
                 ongoing.into_iter().filter(|alarm| alarm.silenced_until.is_none()).collect();
             // The message describes its first alarm.
             audible.sort_by_key(|alarm| !alarm.is_update_due(self.target, now));
-            let covered = audible.iter().map(|alarm| cover(alarm, AlarmTransition::Raised)).collect();
+            let covered = audible.iter().map(|alarm| self.cover(alarm, AlarmTransition::Raised)).collect();
             outbox.messages.extend(message(&audible, covered));
         }
+    }
+
+    /// Returns the notification with which a message about the incident is recorded for one of its alarms.
+    fn cover(&self, alarm: &Arc<AlarmView>, transition: AlarmTransition) -> Notification {
+        let last =
+            alarm.row.last_notification(&self.target.name).filter(|last| last.transition == transition);
+        let times = last.map_or(0, |last| last.times);
+        Notification::new(Arc::clone(alarm), PendingNotification { transition, times })
     }
 
     /// Returns the update about the trip of a gate, unless the target knows that the gate has tripped keys.
@@ -231,32 +238,45 @@ impl<'a> TargetIncident<'a> {
 
     /// A schedule stays failed until its next run, which may be a month away, so people must learn its name. The same goes
     /// for a tripped key that has an alarm of its own, because its jobs have another owner.
-    fn needs_update(&self, alarm: &AlarmView) -> bool {
+    fn needs_update(&self, alarm: &AlarmView, ongoing: &[Arc<AlarmView>]) -> bool {
         if alarm.is_trip() {
             return alarm.row.is_raised() && !alarm.row.extension.causes.is_empty();
         }
-        let job = |alarm: &AlarmView| alarm.row.extension.job.as_ref().map(|job| job.job);
         let names_job = |member: &Arc<AlarmView>| {
-            job(member) == job(alarm) && member.row.is_raised() && self.last_transition(member).is_some()
+            let is_known = member.row.is_raised() && self.last_transition(member).is_some()
+                || member.is_same_alarm(alarm) && member.row.owes_recovery_to(&self.target.name);
+            member.job_id() == alarm.job_id() && is_known
         };
         self.target.is_chat_or_mail()
             && alarm.rule == AlarmRule::JobFailed
-            && alarm.row.is_raised()
+            && !ongoing.is_empty()
             && !self.members.iter().any(names_job)
     }
 
     /// Returns the message about the schedules and keys that have joined, once the first of them has waited long enough.
-    fn update(&self, joined: &[Notification], now: Timestamp) -> Option<Notification> {
+    /// A new outage waits only as long as a new incident.
+    fn update(&self, joined: &[Notification], now: Timestamp, gather_for: Millis) -> Option<Notification> {
         let mut alarms = Vec::from_iter(joined.iter().map(|notification| Arc::clone(&notification.alarm)));
         alarms.sort_by_key(|alarm| alarm.row.raised);
         let first = alarms.first()?.row.raised;
-        let began = self.members.iter().map(|alarm| alarm.row.raised).min()?;
-        if now.since(first) < first.since(began).clamp(UPDATE_DELAY_MIN, UPDATE_DELAY_MAX) {
+        let is_new_outage =
+            self.was_last_restated() && alarms.iter().any(|it| it.rule == AlarmRule::JobFailed);
+        if now.since(first) < if is_new_outage { gather_for } else { self.pace_at(first) } {
             return None;
+        }
+        if is_new_outage {
+            // These alarms decide the severity, as in a first message.
+            alarms.extend(self.members.iter().filter(|it| it.is_context() && it.row.is_raised()).cloned());
         }
         let mut update = message(&alarms, joined.to_vec())?;
         update.incident.as_mut()?.is_update = true;
         Some(update)
+    }
+
+    /// Returns how long the next message waits, which grows with the age that the incident has at the given time.
+    fn pace_at(&self, time: Timestamp) -> Millis {
+        let began = self.members.iter().map(|alarm| alarm.row.raised).fold(time, Ord::min);
+        time.since(began).clamp(UPDATE_DELAY_MIN, UPDATE_DELAY_MAX)
     }
 
     /// Returns the alarms that keep the incident open. They include those whose recovery a silence holds back.
@@ -315,6 +335,7 @@ fn message(members: &[Arc<AlarmView>], mut covered: Vec<Notification>) -> Option
         jobs: Vec::new(),
         has_more_jobs: false,
         is_update: false,
+        remaining: Vec::new(),
     });
     Some(message)
 }

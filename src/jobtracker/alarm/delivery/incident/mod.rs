@@ -11,7 +11,7 @@ mod new_causes;
 #[cfg(test)]
 mod tests;
 
-use raftsman_domain::AlarmRule;
+use raftsman_domain::{AlarmRule, JobId};
 use raftsman_state_machine::schema::alarm_delivery::Incident;
 
 use super::AlarmView;
@@ -67,6 +67,10 @@ impl Role {
 impl AlarmView {
     pub(super) fn incident(&self) -> Option<&Incident> {
         self.row.extension.incident.as_deref()
+    }
+
+    pub(super) fn job_id(&self) -> Option<JobId> {
+        self.row.extension.job.as_ref().map(|job| job.job)
     }
 
     /// Whether the alarm only adds context to the others in its incident.

@@ -22,6 +22,9 @@ fn each_cause_that_needs_a_person_sends_one_message_and_one_true_recovery() {
 
     let (updates, chat): (Vec<_>, Vec<_>) =
         world.receivers[CHAT].messages.iter().partition(|message| message.text.contains("joins incident"));
+    let (recoveries, chat): (Vec<_>, Vec<_>) =
+        chat.into_iter().partition(|message| message.text.contains("still failing"));
+    assert!(recoveries.len() <= 1, "{recoveries:#?}");
     assert!((1..=3).contains(&updates.len()), "{:#?}", titles(&world));
     let changes: Vec<_> = chat.iter().filter(|message| message.body["repeated"] == 0).collect();
     assert_eq!(changes.len(), 10, "{:#?}", titles(&world));

@@ -89,8 +89,8 @@ fn schedules_that_join_an_incident_get_one_update() {
     world.run_until(50);
     world.errors.clear();
     world.run_until(500);
-    let [_, update] = &world.receivers[CHAT].messages[..] else { panic!("{:?}", titles(&world)) };
-    assert_eq!(update.title, "WARNING job_failed trade/invoices");
+    let [_, update, _] = &world.receivers[CHAT].messages[..] else { panic!("{:?}", titles(&world)) };
+    assert_eq!(titles(&world)[1..], ["WARNING job_failed trade/invoices", "RECOVERED job_failed trade/poll"]);
     assert!(update.text.contains("further affected jobs (2): trade/invoices, trade/payroll"), "{update:?}");
     assert_eq!(world.receivers[pager].messages.len(), 1);
 }
@@ -107,7 +107,9 @@ fn incident_does_not_end_while_an_earlier_alarm_may_still_join_it() {
     world.run_until(60);
     world.is_grouping_delayed = false;
     world.run_until(200);
-    assert_eq!(titles(&world), ["WARNING job_failed trade/blog", "WARNING job_failed trade/shop"]);
+    assert_eq!(titles(&world)[..2], ["WARNING job_failed trade/blog", "WARNING job_failed trade/shop"]);
+    let [_, _, recovery] = &world.receivers[CHAT].messages[..] else { panic!("{:?}", titles(&world)) };
+    assert!(recovery.text.contains("still failing (1): trade/shop"), "{}", recovery.text);
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod bad_day;
 mod breakers;
 mod causes;
 mod new_failures;
+mod recoveries;
 mod unreported;
 mod world;
 
@@ -210,14 +211,17 @@ fn cancel_and_pause_end_an_incident_without_a_recovery() {
 #[test]
 fn recovery_waits_for_the_last_job_even_if_that_one_reports_none() {
     let (mut world, mut quiet) = (world(), repeating("quiet", 200));
+    let pager = world.add_target("pager", TargetFormat::PagerDuty, TargetRoute::default());
     quiet.extension.notify.on_recovery = false;
     world.errors.insert("", REFUSED);
     world.submit([repeating("loud", 60), quiet]);
     world.run_until(30);
     world.errors.clear();
     world.run_until(190);
-    assert_eq!(labels(&world), ["WARNING"]);
+    assert_eq!(world.receivers[pager].messages.len(), 1);
+    assert!(world.receivers[CHAT].messages[1].text.contains("still failing (1): trade/quiet"));
     world.run_until(250);
+    assert_eq!(world.receivers[pager].messages[1].body["state"], "recovered");
     assert_eq!(labels(&world), ["WARNING", "RECOVERED"]);
 }
 
