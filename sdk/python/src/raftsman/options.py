@@ -282,8 +282,6 @@ def encode_options(options: JobOptions, kind: object = None) -> dict[str, Any]:
         job["trace"] = {name: values[name] for name in ("traceparent", "tracestate") if values.get(name)}
     if "allow_overlap" in values:
         job["rely_on_previous_cycle"] = not values["allow_overlap"]
-    if "close_failures" in values:
-        job["close_failures"] = values["close_failures"]
     if "misfire" in values:
         rule = values["misfire"]
         job["misfire"] = {"catch_up": rule} if isinstance(rule, int) else {rule.lower(): {}}
@@ -324,6 +322,7 @@ _PASS_THROUGH = (
     "secret_params",
     "priority",
     "content_type",
+    "close_failures",
     "description",
     "owner",
     "tags",
