@@ -107,6 +107,8 @@ fn erasure_deletes_the_jobs_of_one_customer_and_leaves_the_documented_traces() {
 
     let shared = submit("true", &["--on-demand"]);
     dev.ok(&format!("job trigger {shared} --param who=customer-4711 --wait"));
+    let unserved = submit("true", &["--on-demand", "-g", "offline"]);
+    dev.ok(&format!("job trigger {unserved} --param who=customer-4711"));
 
     let [list, cancel, delete, check] = &procedure("Erase a customer's data")[..] else {
         panic!("there are four steps")
@@ -115,10 +117,12 @@ fn erasure_deletes_the_jobs_of_one_customer_and_leaves_the_documented_traces() {
     succeed(&dev, cancel);
     wait::until("the job to stop", || dev.ok("job list --state executing -o id").is_empty());
     succeed(&dev, delete);
-    let remaining = || dev.ok(&format!("{} -o id", check.trim_start_matches("raftsman ")));
-    assert_eq!(remaining(), format!("{shared}/0"));
+    let remaining =
+        || Vec::from_iter(succeed(&dev, check).lines().filter(|line| line.contains('/')).map(str::to_owned));
+    assert_eq!(remaining(), [format!("{unserved}/0"), format!("{shared}/0")]);
     dev.ok(&format!("job delete {shared}"));
-    assert_eq!(remaining(), "");
+    dev.ok(&format!("job delete {unserved}"));
+    assert_eq!(remaining(), [""; 0]);
 
     assert_eq!(dev.ok("job list -o id"), other);
     for job in [&finished, &running, &later] {
