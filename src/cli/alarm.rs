@@ -368,7 +368,7 @@ fn alarm(alarm: &pb::Alarm) -> Row<JsonObject> {
             state.into(),
             severity(alarm).into(),
             json::time(since),
-            alarm.text.clone(),
+            text(alarm),
             json::time(alarm.silenced_until),
             alarm.local_to.clone(),
             format!("{} {}", alarm.value, alarm.unit),
@@ -380,6 +380,11 @@ fn alarm(alarm: &pb::Alarm) -> Row<JsonObject> {
         ],
         json: json::to_json(alarm),
     }
+}
+
+/// Returns the alarm's text, with a note if its cause is gone and it only waits to end.
+pub(super) fn text(alarm: &pb::Alarm) -> String {
+    if alarm.recovering { format!("{} (recovering)", alarm.text) } else { alarm.text.clone() }
 }
 
 fn severity(alarm: &pb::Alarm) -> &'static str {
@@ -452,6 +457,14 @@ fn silence(silence: &pb::Silence) -> Row<JsonObject> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn table_says_that_an_alarm_is_recovering() {
+        let raised = pb::Alarm { raised: true, text: "9 runs wait".into(), ..Default::default() };
+        assert_eq!(alarm(&raised).cells[5], "9 runs wait");
+        let cells = alarm(&pb::Alarm { recovering: true, ..raised }).cells;
+        assert_eq!((cells[2].as_str(), cells[5].as_str()), ("raised", "9 runs wait (recovering)"));
+    }
 
     #[test]
     fn empty_route_of_a_stored_target_excludes_dead_run() {

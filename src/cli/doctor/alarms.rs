@@ -31,7 +31,8 @@ pub(super) fn findings(sources: &[RaisedAlarms]) -> Vec<Finding> {
     }
     let finding = |alarm: &pb::Alarm| {
         let fix = format!("see {} in `raftsman help alarms`", alarm.rule);
-        Finding::failed("alarms", &alarm.subject, format!("{}: {}", alarm.rule, alarm.text), fix)
+        let text = format!("{}: {}", alarm.rule, crate::alarm::text(alarm));
+        Finding::failed("alarms", &alarm.subject, text, fix)
     };
     let mut seen = BTreeSet::new();
     let alarms = sources.iter().flatten().flatten();
@@ -54,6 +55,16 @@ mod tests {
             "alarms | n1 | wrong | slow_disk: slow\nalarms | n3 | wrong | slow_disk: slow"
         );
         assert_eq!(shown(&findings(&[Some(vec![]), slow("n2")])), "alarms | n2 | wrong | slow_disk: slow");
+    }
+
+    #[test]
+    fn recovering_alarm_says_so_and_still_fails() {
+        let (rule, subject, text) = ("slow_disk".into(), "n1".into(), "slow".into());
+        let alarm = pb::Alarm { rule, subject, text, recovering: true, ..Default::default() };
+        assert_eq!(
+            shown(&findings(&[Some(vec![alarm])])),
+            "alarms | n1 | wrong | slow_disk: slow (recovering)"
+        );
     }
 
     #[test]
