@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use raftsman::client::{JobRef, Submit};
+use raftsman::client::{JobRef, JobUpdate, Submit};
+use raftsman::domain::CloseFailures;
 use raftsman::domain::level::URL_JOBS;
 use raftsman::protocol::{Reason, pb};
 use raftsman::{Access, ClientError, JobClient};
@@ -184,7 +185,11 @@ async fn calls_of_level_19_are_refused_below_it() {
     let (client, raw) = (client(&cluster).await, DynamicClient::new(&cluster, 0, ""));
     let job = client.submit(EndlessJob {}).await.unwrap();
     let schedule = client.submit(EndlessJob {}).task_id("a").repeat(HOUR, None);
+    let closing = client.submit(EndlessJob {}).repeat(HOUR, None).close_failures(CloseFailures::OnSuccess);
+    let to_closing = JobUpdate::new().close_failures(CloseFailures::OnSuccess);
     let reasons = [
+        closing.await.unwrap_err().reason(),
+        client.update(&job, to_closing).await.unwrap_err().reason(),
         client.group("trade").cancel_waiting("").await.unwrap_err().reason(),
         client.logs_after(job.id(), "").await.unwrap_err().reason(),
         client.retry_last_failed(&job).await.unwrap_err().reason(),
@@ -195,7 +200,7 @@ async fn calls_of_level_19_are_refused_below_it() {
             .err()
             .map(|it| it.reason),
     ];
-    assert_eq!(reasons, [Some(Reason::NodeBehind); 6]);
+    assert_eq!(reasons, [Some(Reason::NodeBehind); 8]);
     assert_eq!(client.dismiss(&job, "").await.unwrap().outcome(), pb::DismissOutcome::NotDead);
     assert_eq!(client.info(&job).await.unwrap().state, pb::JobState::Ready);
     cluster.stop().await;
