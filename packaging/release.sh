@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: release.sh BINARY OUTPUT_DIR
 #
-# Builds the release files and their checksums into one folder, and publishes nothing. docs/internals/releasing.md lists the files.
+# Builds the release files and their checksums into one folder, and publishes nothing. docs/reference/packages.md lists the files.
 # The SDK packages come from the last commit. LEVEL=1 compresses quickly.
 set -euo pipefail
 # shellcheck source=packaging/common.sh

@@ -25,7 +25,7 @@ replace() {
 }
 
 old=$(cargo_field repository)
-[[ $1 == */* ]] && name=$1 || name=$1/${old##*/}
+[[ $1 == */* ]] && name=${1%.git} || name=$1/${old##*/}
 replace "$old" "https://github.com/$name"
 
 if [ $# = 2 ]; then

@@ -40,7 +40,9 @@ copy_to '/^name = "(raftsman[a-z-]*|jepsen-style-tests)"/,/^version/' Cargo.lock
 copy_to '/^version = /' jepsen-style-tests/fuzz/Cargo.toml sdk/python/pyproject.toml
 copy_to '/^  "version":/' sdk/typescript/package.json
 copy_to '/<artifactId>raftsman-parent</,/<version>/' sdk/java/pom.xml sdk/java/raftsman*/pom.xml jepsen-style-tests/programs/java/pom.xml
-copy_to '/<groupId>io.github.raftsman</,/<version>/' sdk/java/README.md examples/{spring-shop,xxl-job-handlers}/pom.xml
+# After the first release, the guide names the group of the repository's owner.
+copy_to '/<groupId>io.github./,/<version>/' sdk/java/README.md
+copy_to '/<groupId>io.github.raftsman</,/<version>/' examples/{spring-shop,xxl-job-handlers}/pom.xml
 copy_to '/^(version|appVersion):/' packaging/helm/raftsman/Chart.yaml
 copy_to '/^raftsman [0-9.]+ dev:/' README.md
 copy_to '/^sudo apt install/' docs/operations/upgrades.md

@@ -29,6 +29,16 @@ require_settings() {
     [ ${#missing[@]} = 0 ] || fail "the configuration is incomplete; also set ${missing[*]}"
 }
 
+# Usage: require_enabled VARIABLE
+require_enabled() {
+    local value=${!1:-false}
+    case ${value,,} in
+        true) ;;
+        false) not_configured "set $1 to true" ;;
+        *) fail "$1 is '$value', but it must be true or false" ;;
+    esac
+}
+
 # Usage: read_manifest REFERENCE USER:PASSWORD
 #
 # Prints the manifest of an image or a chart, or nothing if the registry has none. Any other error is not taken for absence, because a
@@ -42,7 +52,8 @@ version=$(cargo_field version)
 tag=v$version
 [ "$(repository_owner)" != "$OWNER_PLACEHOLDER" ] \
     || fail "the repository's owner is still the placeholder $OWNER_PLACEHOLDER; run packaging/set-owner.sh, commit, and tag that commit"
-[ "${GITHUB_REF_NAME:-}" = "$tag" ] || fail "the tag is '${GITHUB_REF_NAME:-}', but Cargo.toml has version $version"
+[ "${GITHUB_REF_NAME:-}" = "$tag" ] \
+    || fail "the tag is '${GITHUB_REF_NAME:-}', but Cargo.toml has version $version; delete the tag, and push $tag or change the version"
 [ "$(cargo_field repository)" = "https://github.com/${GITHUB_REPOSITORY:-}" ] \
     || fail "this is the repository '${GITHUB_REPOSITORY:-}', but the packages link to $(cargo_field repository); run packaging/set-owner.sh"
 

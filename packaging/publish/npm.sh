@@ -6,7 +6,7 @@ set -euo pipefail
 # shellcheck source=packaging/publish/common.sh
 . "$(dirname "$0")/common.sh"
 cd "${1:?usage: npm.sh FILES_DIR}"
-require_settings NPM_TRUSTS_WORKFLOW
+require_enabled NPM_TRUSTS_WORKFLOW
 
 # If the lookup fails for another reason, the registry still refuses to replace a version.
 if [ "$(npm view --prefer-online "raftsman@$version" version 2> /dev/null)" = "$version" ]; then

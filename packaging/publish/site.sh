@@ -3,9 +3,17 @@
 set -euo pipefail
 # shellcheck source=packaging/publish/common.sh
 . "$(dirname "$0")/common.sh"
-require_settings PUBLISH_SITE
+require_enabled PUBLISH_SITE
 
-newest=$(git -C "$REPOSITORY" tag --list 'v[0-9]*' | sort -V | tail -n 1)
+# A tag that does not name the version of its commit was refused, so it is not a release.
+released_tags() {
+    local other
+    for other in $(git -C "$REPOSITORY" tag --list 'v[0-9]*'); do
+        if git -C "$REPOSITORY" grep -qE "^version = \"${other#v}\"$" "$other" -- Cargo.toml; then echo "$other"; fi
+    done
+}
+
+newest=$(released_tags | sort -V | tail -n 1)
 if [ "$newest" = "$tag" ]; then
     echo "publish=true" >> "$GITHUB_OUTPUT"
     report "the site gets the manual of $tag"
