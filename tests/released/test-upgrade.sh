@@ -202,16 +202,12 @@ sdk_java() {
 }
 
 sdk_go() {
-    local version sdk release current released probes=()
+    local version sdk release probes=()
     PATH=$("$root/sdk/go/find-go.sh"):$PATH
-    # `packaging/set-owner.sh --break-go-imports` changes the module's path on purpose, so this copy has the released path.
-    cp -R "$root/sdk/go" "$work/go-sdk"
-    current=$(sed -n 's/^module //p' "$work/go-sdk/go.mod")
-    released=$(awk '$1 == "require" { print $2 }' "$here/$NEWEST_RELEASE/go-user/go.mod")
-    grep -rlIFZ "$current" "$work/go-sdk" | xargs -0 sed -i "s|$current|$released|g"
-    compare_api go go run "$here/go_api.go" "$work/go-sdk"
     for version in "${SDK_RELEASES[@]}" current; do
-        sdk=$(sdk_folder "$version" go "$work/go-sdk")
+        sdk=$work/go-sdk-$version
+        copy_go_sdk "$(sdk_folder "$version" go "$root/sdk/go")" "$sdk"
+        if [[ $version == current ]]; then compare_api go go run "$here/go_api.go" "$sdk"; fi
         mkdir "$work/go-$version"
         cd "$work/go-$version"
         sed "s|=> .*|=> \"$sdk\"|" "$here/$NEWEST_RELEASE/go-user/go.mod" > go.mod
@@ -223,6 +219,16 @@ sdk_go() {
         probes+=("'$PWD/probe'")
     done
     "$here/values/compare.py" go "${probes[@]}"
+}
+
+# Usage: copy_go_sdk FOLDER COPY
+# `packaging/set-owner.sh --break-go-imports` changes the module's path on purpose. The copy has the path that the programs here import.
+copy_go_sdk() {
+    local own imported
+    cp -R "${1:?}" "$2"
+    own=$(sed -n 's/^module //p' "$2/go.mod")
+    imported=$(awk '$1 == "require" { print $2 }' "$here/$NEWEST_RELEASE/go-user/go.mod")
+    grep -rlIFZ "$own" "$2" | xargs -0 sed -i "s|$own|$imported|g"
 }
 
 # The package is built in a copy, and the programs import it from node_modules as a user's program does.

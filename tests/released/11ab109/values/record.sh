@@ -19,7 +19,9 @@ main() {
 build_go() {
     local package=$work/release/sdk/go/values
     mkdir -p "$package"
-    cp "$here/driver.go" "$root/sdk/go/driver/typed.go" "$package"
+    cp "$here/driver.go" "$package"
+    # The module's path may have changed since this release.
+    sed 's|"github.com/.*/sdk/go"|"github.com/raftsman/raftsman/sdk/go"|' "$root/sdk/go/driver/typed.go" > "$package/typed.go"
     "$("$root/sdk/go/find-go.sh")/go" build -C "$package" -buildvcs=false -o "$PWD/driver"
     declare_driver ./driver
 }
