@@ -22,6 +22,11 @@ pub(super) fn apply(change: &mut Change<'_>, command: &ChangeGate) -> Result<Rep
             let limits = limits.replacing(existing.map(|(_, row)| &row.limits));
             set(change, command, existing, (limits, *expected_revision), None)
         }
+        (GateChange::Apply { set, limits, take_over: false }, Some((_, row)))
+            if lacks_only_operators_breaker(row, set, limits) =>
+        {
+            Ok(Reply::Changed(false))
+        }
         (GateChange::Apply { set: owner, limits, take_over }, _) => {
             // A file states all limits of the gate that it owns, so it removes a breaker by omitting it.
             let limits = &limits.replacing(None);
@@ -84,6 +89,15 @@ pub(super) fn declare_after_update(
 pub(super) fn put_declared(change: &mut Change<'_>, it: &Declaration<'_>) -> Result<(), BaseError> {
     let row = GateRow { declared: true, ..gates::next_revision(it.current.as_deref(), it.limits) };
     gates::put_limits(change, (it.group, it.name), row)
+}
+
+/// An older `apply` cannot see a breaker, so it takes such a gate for equal to its file and writes it. A conflict would
+/// stop it before its jobs.
+fn lacks_only_operators_breaker(row: &GateRow, set: &JobSet, limits: &GateLimits) -> bool {
+    row.is_overridden()
+        && row.job_set().is_none_or(|owner| owner == set)
+        && row.limits.breaker.is_some()
+        && *limits == GateLimits { breaker: None, ..row.limits }
 }
 
 /// Explains why a job set may not give a gate these limits without taking it over.

@@ -9,7 +9,7 @@ use crate::fixture::Fixture;
 use crate::schema::command::{Complete, Reclaim, ReclaimReason};
 use crate::schema::gate::GateChange;
 use crate::schema::level::URL_JOBS;
-use crate::schema::reply::Push;
+use crate::schema::reply::{Push, Rejection};
 use crate::schema::row::FinalState;
 use crate::tests::helpers::{cancel, completion, terminate};
 use crate::tests::workflows::{job, step};
@@ -271,6 +271,21 @@ fn breaker_gives_up_and_forgets_an_idle_key() {
     it.wait(1);
     it.wait(1);
     assert_eq!(it.gate().unwrap().key_row(&key("a")), None);
+}
+
+#[test]
+fn older_apply_keeps_the_breaker_of_an_operator_instead_of_failing() {
+    let apply = |set: &str, limits| GateChange::Apply { set: set.parse().unwrap(), limits, take_over: false };
+    let mut it = Fixture::with_tracker();
+    it.change_gate(apply("files", per_key(2)));
+    it.set_limits(with_breaker(per_key(2)));
+    assert_eq!(it.change_gate(apply("files", per_key(2))), Reply::Changed(false));
+    let without = GateLimits { breaker: Some(Breaker::new(0)), ..per_key(2) };
+    for refused in [apply("files", per_key(3)), apply("files", without), apply("others", per_key(2))] {
+        let reply = it.change_gate(refused);
+        assert!(matches!(reply, Reply::Rejected(Rejection::GateConflict(_))), "{reply:?}");
+    }
+    assert_eq!(it.stored_breaker(), Some(2));
 }
 
 #[test]
