@@ -277,21 +277,11 @@ async fn status(global: &GlobalOptions) -> CommandResult {
             print_stderr(format!("the members run different builds: {}", builds.join("; ")));
         }
     }
-    if let Some(level) = available_feature_level(&status) {
-        print_stderr(format!(
-            "all JobTrackers support feature level {level}, but the cluster is at {}; run \
-             `raftsman cluster finish-upgrade` when you no longer need to roll back",
-            status.feature_level
-        ));
+    if let Some(reminder) = builds::unfinished_upgrade(&status) {
+        print_stderr(reminder);
     }
     let rows: Vec<_> = status.nodes.iter().map(row).collect();
     Ok(global.output().print(Shape::Many, &COLUMNS, &rows)?)
-}
-
-/// Returns the feature level that the cluster can be raised to, if it is higher than the current one.
-fn available_feature_level(status: &pb::StatusResponse) -> Option<u32> {
-    let known = status.nodes.iter().map(|node| node.feature_level_max).min()?;
-    (status.feature_level > 0 && known > status.feature_level).then_some(known)
 }
 
 fn row(node: &pb::ClusterNode) -> Row<JsonObject> {

@@ -173,7 +173,8 @@ async fn check_running(global: &GlobalOptions) -> Result<Vec<Finding>, Failure> 
         }
         Err(error) => return Err(error.into()),
     };
-    findings.extend(alarms::findings(&[vec![cluster_alarms], local_alarms].concat()));
+    let of_alarms = alarms::findings(&[vec![cluster_alarms], local_alarms].concat(), &findings);
+    findings.extend(of_alarms);
     Ok(findings)
 }
 
@@ -183,7 +184,8 @@ async fn check_scope(client: &JobClient) -> Result<Vec<Finding>, Failure> {
     let (findings, raised) = check_state(client, 0).await?;
     let note =
         Finding::passed("scope", "", "the JobTrackers were not checked; that needs a token without a scope");
-    Ok([vec![note], findings, alarms::findings(&[raised])].concat())
+    let of_alarms = alarms::findings(&[raised], &findings);
+    Ok([vec![note], findings, of_alarms].concat())
 }
 
 /// Checks the replicated state. The reads are concurrent, so together they take at most one request timeout. `now` is in
@@ -205,7 +207,7 @@ async fn check_state(client: &JobClient, now: i64) -> Result<(Vec<Finding>, Rais
     let pauses = client.read(request, async |via, request| nodes(via).list_pauses(request).await);
     let (groups, gates, tokens, alarms, jobs, pauses, lacks_history_limit) =
         tokio::join!(groups, gates, tokens, alarms, jobs, pauses, super::limits::lacks_history_limit(client));
-    let mut alarms = alarms?.alarms;
+    let alarms = alarms?.alarms;
 
     let listed = jobs.as_ref().map_or(&[][..], |listed| &listed.problems[..]);
     let pauses = pauses::findings(pauses, groups.as_ref().map_or(&[], |listed| &listed.node_groups[..]));
@@ -224,10 +226,7 @@ async fn check_state(client: &JobClient, now: i64) -> Result<(Vec<Finding>, Rais
         }
     };
     findings.extend(pauses);
-    let jobs = problems::findings(jobs);
-    // A problem that has just been resolved keeps its alarm for a minute, and a pending approval is no fault.
-    alarms.retain(|alarm| jobs.is_empty() || !problems::covers(alarm));
-    findings.extend(jobs);
+    findings.extend(problems::findings(jobs));
     // Older releases have no gates.
     findings.extend(gates.ok().and_then(|listed| headroom::check_gates(&listed.gates)));
     // A missing limit is no failure, because the exit status of a healthy cluster must not change with an upgrade.
@@ -299,6 +298,7 @@ fn check_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
         builds.join("; "),
         "complete the upgrade, or roll it back",
     ));
+    findings.extend(builds::unfinished_upgrade(status).map(|found| Finding::open("upgrade", found)));
     findings
 }
 
@@ -496,6 +496,19 @@ mod tests {
         };
         let findings = check_cluster(&pb::StatusResponse { nodes: vec![node], ..Default::default() });
         assert_eq!(shown(&findings[1..2]), "node | n1 | wrong | its disk has been stalled for 9.0 s");
+    }
+
+    #[test]
+    fn unfinished_upgrade_is_open_and_does_not_fail() {
+        let upgrade_at = |feature_level| {
+            let nodes = vec![pb::ClusterNode { feature_level_max: 19, ..Default::default() }];
+            let findings = check_cluster(&pb::StatusResponse { feature_level, nodes, ..Default::default() });
+            findings.into_iter().find(|finding| finding.check == "upgrade")
+        };
+        let finding = upgrade_at(18).expect("the cluster is below the level of its nodes");
+        assert!(finding.is_open && finding.fix.is_none(), "{finding:?}");
+        assert!(finding.found.contains("is at 18; run `raftsman cluster finish-upgrade`"), "{finding:?}");
+        assert_eq!(upgrade_at(19), None);
     }
 
     #[test]

@@ -30,6 +30,18 @@ pub(crate) fn describe(nodes: &[pb::ClusterNode]) -> Vec<String> {
     builds.into_iter().map(line).collect()
 }
 
+/// Returns a reminder if all members support a higher feature level than the cluster has.
+pub(crate) fn unfinished_upgrade(status: &pb::StatusResponse) -> Option<String> {
+    let (level, supported) =
+        (status.feature_level, status.nodes.iter().map(|node| node.feature_level_max).min()?);
+    (level > 0 && supported > level).then(|| {
+        format!(
+            "all JobTrackers support feature level {supported}, but the cluster is at {level}; run \
+             `raftsman cluster finish-upgrade` when you no longer need to roll back"
+        )
+    })
+}
+
 /// An older release drops the fields that it does not know from the status of newer members. If one produced `status`, this asks
 /// the other members directly.
 pub(crate) async fn fill_in_missing(connect: &ConnectOptions, status: &mut pb::StatusResponse) {
