@@ -135,7 +135,10 @@ pub(super) fn suspended_jobs_dispatch_nothing(rows: &AllRows, violations: &mut V
         }
         for (run, active) in rows.active_runs_of(*id) {
             let is_suspended = matches!(active.state, ActiveState::Suspended { .. });
-            let can_be_held = !active.periodic || job.spec.is_on_demand() || active.is_resumable();
+            // The started retry of an ended schedule stays suspended when a replacement restarts that schedule.
+            let is_started_retry = active.manual && active.executions > 0;
+            let can_be_held =
+                !active.periodic || job.spec.is_on_demand() || active.is_resumable() || is_started_retry;
             let has_own_reason = suspended && can_be_held && !active.despite_suspend;
             if is_suspended && !has_own_reason && !workflows::waits_for_an_ancestor(rows, active) {
                 violations.push(Violation::Run(*run, "it is suspended without a reason".into()));

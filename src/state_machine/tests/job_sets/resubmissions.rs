@@ -4,6 +4,7 @@ use raftsman_domain::{Debounce, GateHold, GateLimits, JobGate, OnConflict, RunId
 
 use super::edited_steps::in_groups;
 use super::*;
+use crate::schema::command::{Retry, RetryTarget, Return};
 use crate::schema::level::{NEWEST, Rule};
 use crate::schema::row::FinalState;
 use crate::tests::helpers::{cancel, operation};
@@ -135,4 +136,30 @@ fn restore_treats_the_waiting_job_as_overdue() {
             assert!(held.tables().job_row(run.job).unwrap().unwrap().is_held());
         }
     }
+}
+
+#[test]
+fn suspended_retry_of_an_ended_schedule_continues_after_a_replacement_and_a_resume() {
+    let repeat = RepeatSchedule { interval: Millis::new(MINUTE_MS), count: Some(1), first: None };
+    let spec =
+        JobSpec { schedule: Schedule::Repeat(repeat), on_conflict: OnConflict::Replace, ..real_time() };
+    let mut it = Fixture::with_tracker();
+    let job = it.submit_new(&spec);
+    let failed = it.only_push();
+    it.end_execution(&failed, Action::ExecuteFailed);
+    let target = RetryTarget::Run(failed.run);
+    it.run(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+    let retry = it.only_push();
+    it.run(Command::Return(Return { executions: vec![retry.execution], started: true }));
+    it.run(Command::Suspend(operation(job)));
+    assert_eq!(it.run(submit(&spec)), Reply::Submitted(vec![SubmitReply::Replaced(job, 2)]));
+    it.check();
+    it.wait(5);
+    assert_eq!(it.dispatch(), []);
+
+    it.run(Command::Resume(operation(job)));
+    let pushes = it.dispatch();
+    let continued = pushes.iter().find(|push| push.run == retry.run).expect("the retry continues");
+    it.end_execution(continued, Action::ExecuteSuccess);
+    assert_eq!(it.final_state(retry.run), FinalState::Succeeded);
 }
