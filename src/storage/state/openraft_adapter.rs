@@ -96,6 +96,10 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
         let state = self.state.clone();
         let snapshot =
             flatten_join_result(blocking(move || run_low_priority(|| state.build_snapshot())).await)?;
+        // The snapshot also contains the entries that were written since the flush, and Raft is about to purge them.
+        if self.state.durable_index() < snapshot.meta().last_log_id.map(|last| last.index) {
+            self.state.flush().await?;
+        }
         Ok(Snapshot { meta: snapshot.meta().clone(), snapshot })
     }
 }

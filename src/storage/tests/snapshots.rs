@@ -2,13 +2,16 @@
 
 use std::fs;
 use std::path::Path;
+use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use openraft::RaftSnapshotBuilder;
 use openraft::storage::RaftStateMachine;
 use raftsman_domain::Timestamp;
 use raftsman_state_machine::LogEntry;
+use raftsman_test_kit::wait;
 
 use super::super::log::FlushedIndex;
 use super::super::snapshot::{CHUNK_BYTES_MAX, SnapshotChunk, SnapshotData, TransferError};
@@ -238,4 +241,27 @@ fn leftovers_of_a_crash_are_removed_at_the_next_start() {
     let state = open(dir.path(), EAGER);
     assert_eq!(names(dir.path()), before);
     assert_eq!(index(state.current_snapshot().unwrap().meta().last_log_id), Some(99));
+}
+
+/// Raft purges the log up to a snapshot as soon as it is built, and the log refuses a purge beyond the durable state.
+#[test]
+fn entries_that_are_written_while_a_snapshot_is_built_are_durable_when_it_is_ready() {
+    let (dir, log) = (tempfile::tempdir().unwrap(), Arc::new(FlushedIndex::default()));
+    let never_durable = FlushPolicy { seal_age: EAGER.seal_age, ..FlushPolicy::default() };
+    runtime().block_on(async {
+        let durable = Arc::new(DurableIndex::default());
+        let state =
+            StateStore::open(dir.path(), rocks(), Arc::clone(&log), durable, options(never_durable)).unwrap();
+        apply(&state, [entry(0)]).await.unwrap();
+        let mut building = pin!(build(&state));
+        assert!(building.as_mut().now_or_never().is_none(), "the first flush waits for the log");
+        log.raise(1);
+        wait::until("the first flush", || state.durable_index() == Some(0));
+        let written = state.rows_written();
+        apply(&state, [entry(1)]).await.unwrap();
+        wait::until("the write of the later entry", || state.rows_written() > written);
+
+        assert_eq!(index(building.await.meta().last_log_id), Some(1));
+        assert_eq!(state.durable_index(), Some(1));
+    });
 }
