@@ -11,7 +11,7 @@ use std::process::Command;
 use flate2::read::GzDecoder;
 use serde_json::Value;
 
-use crate::support::{DevCluster, capture, offline, raftsman};
+use crate::support::{DevCluster, capture, healthy_report, offline, raftsman};
 
 #[test]
 fn snapshot_is_saved_and_restored_and_invalid_files_are_rejected() {
@@ -68,9 +68,8 @@ fn snapshot_is_saved_and_restored_and_invalid_files_are_rejected() {
     assert_eq!(code, 0, "{stderr}");
     let restored: Value = serde_json::from_str(&stdout).expect("the output is one JSON document");
     assert_ne!(restored["cluster_id"], saved["cluster_id"]);
-    // `doctor` exits with 8 if this host's disk is nearly full.
-    let (code, stdout, stderr) = offline(&["doctor", "--data-dir", &data]);
-    assert!([0, 8].contains(&code) && stdout.contains("no inconsistencies"), "{stdout}{stderr}");
+    let report = healthy_report(offline(&["doctor", "--data-dir", &data]));
+    assert!(report.contains("no inconsistencies"), "{report}");
     let (code, _, stderr) = offline(&restore);
     assert!(code == 1 && stderr.contains("use an empty directory"), "{stderr}");
 }

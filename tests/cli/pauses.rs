@@ -2,7 +2,7 @@
 
 use raftsman_test_kit::wait;
 
-use crate::support::{DevCluster, http};
+use crate::support::{DevCluster, healthy_report, http};
 
 fn line_with<'a>(text: &'a str, part: &str) -> &'a str {
     text.lines().find(|line| line.contains(part)).unwrap_or_else(|| panic!("no line has {part:?} in\n{text}"))
@@ -18,7 +18,7 @@ fn every_pause_is_shown_with_its_reason_and_end() {
     let suspended = dev.ok(&format!("job suspend {nightly} --reason audit --until 2998-01-01T00:00:00Z"));
     assert!(suspended.contains("2998-01-01"), "{suspended}");
 
-    let report = dev.ok("doctor");
+    let report = healthy_report(dev.run_line("doctor"));
     for (reason, details) in [
         (": ledger", "until 2999-01-01"),
         (": window", "all node groups are paused"),

@@ -39,6 +39,17 @@ pub(crate) fn decode(output: Output) -> (i32, String, String) {
     (output.status.code().unwrap_or(-1), text(output.stdout), text(output.stderr))
 }
 
+/// Takes the result of `raftsman doctor`, asserts that it has found nothing wrong, and returns its table.
+///
+/// The check of the free disk space may fail, because it measures this host's disk, which no test controls.
+#[track_caller]
+pub(crate) fn healthy_report((code, report, stderr): (i32, String, String)) -> String {
+    let failed: Vec<&str> = report.lines().filter(|line| line.contains("  wrong  ")).collect();
+    assert!(failed.iter().all(|line| line.contains(" % free ")), "{report}{stderr}");
+    assert_eq!(code, if failed.is_empty() { 0 } else { 8 }, "{report}{stderr}");
+    report
+}
+
 /// Splits a command line at spaces. `''` stands for an empty argument.
 pub(crate) fn words(line: &str) -> Vec<&str> {
     line.split(' ').map(|word| if word == "''" { "" } else { word }).collect()
