@@ -1,7 +1,7 @@
 //! Runs three JobTrackers as child processes on loopback.
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -10,7 +10,7 @@ use raftsman::JobClient;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman_test_kit::wait::Wait;
-use raftsman_test_kit::{Log, Process, ports};
+use raftsman_test_kit::{Log, Process, node, ports};
 
 const JOBTRACKERS: usize = 3;
 
@@ -28,9 +28,9 @@ impl Cluster {
         let demo = std::env::current_exe()?;
         let binary = demo.ancestors().nth(2).context("cannot find the build directory")?.join("raftsman");
         ensure!(binary.is_file(), "{} does not exist; run `make demo`", binary.display());
-        // The empty file and the cleared environment keep out this host's own configuration.
+        // This file and the cleared environment keep out this host's own configuration.
         let config = directory.join("raftsman.toml");
-        File::create(&config)?;
+        fs::write(&config, node::CONFIG)?;
 
         let addresses: Vec<String> =
             (0..2 * JOBTRACKERS).map(|_| ports::reserve("127.0.0.1").to_string()).collect();

@@ -78,6 +78,7 @@ node = { name = "n1", data_dir = "data", join = [%[2]q] }
 listen = { client = %[1]q, peer = %[2]q }
 tls = { client_mode = "require", peer_mode = "require", ca_file = "ca.pem", cert_file = "127.0.0.1.pem", key_file = "127.0.0.1-key.pem" }
 auth = { mode = "token" }
+limits = { disk_free_min_percent = 0 }
 `, address, peer)), 0o600))
 	server, output := w.command("jobtracker", "--config", "node.toml"), &logOutput{}
 	server.Stdout, server.Stderr = output, output

@@ -23,7 +23,8 @@ function start(name, words, settings = {}, program = BINARY) {
   const said = join(scratch, `${name}.log`)
   writeFileSync(said, '')
   const child = spawn('sh', ['-c', 'exec "$0" "$@" >> "$SAID" 2>&1', program, ...words], {
-    env: { ...process.env, RAFTSMAN_ADDR: undefined, ...settings, SAID: said },
+    // The disk of a test machine may be nearly full, which would make a node reject submits.
+    env: { ...process.env, RAFTSMAN_ADDR: undefined, RAFTSMAN_LIMITS__DISK_FREE_MIN_PERCENT: '0', ...settings, SAID: said },
     stdio: 'ignore',
   })
   const ended = new Promise((resume) => child.on('exit', resume)).then(() => running.delete(one))

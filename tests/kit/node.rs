@@ -11,6 +11,8 @@ use crate::{Process, ports, process};
 pub const CONFIG_FILE: &str = "raftsman.toml";
 /// The disk of a test machine may be nearly full, which would make a node reject submits.
 pub const CONFIG: &str = "limits.disk_free_min_percent = 0\n";
+/// The same setting as environment variables, for a node whose command comes from the manual.
+pub const ENVIRONMENT: [(&str, &str); 1] = [("RAFTSMAN_LIMITS__DISK_FREE_MIN_PERCENT", "0")];
 
 /// A JobTracker's name, addresses and additional flags. The addresses stay reserved, so a test can start it many times.
 #[derive(Clone, Debug)]

@@ -78,6 +78,8 @@ main() {
 # -- The checks
 
 fixtures_e74a56c() {
+    # The disk of a test machine may be nearly full. The later releases have this setting in their `node.toml`.
+    local -x RAFTSMAN_LIMITS__DISK_FREE_MIN_PERCENT=0
     "$here/e74a56c/check.sh" "$raftsman"
     if selected older; then "$here/e74a56c/cli-user.sh" "$raftsman"; fi
 }

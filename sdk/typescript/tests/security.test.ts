@@ -37,6 +37,7 @@ it("TLS and tokens on a real JobTracker", async (t) => {
     "tls.cert_file=node.pem",
     "tls.key_file=node-key.pem",
     "auth.mode=token",
+    "limits.disk_free_min_percent=0",
   ];
   const flags = `jobtracker --node-name n1 --data-dir data --listen-client ${address} --listen-peer ${peer} --join ${peer}`.split(" ");
   const server = spawn(binary, [...flags, ...settings.flatMap((setting) => ["--set", setting])], { cwd, stdio: "ignore" });

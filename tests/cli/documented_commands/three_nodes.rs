@@ -1,7 +1,7 @@
 //! Runs commands that are documented for three hosts, with a local process in place of each host.
 
-use raftsman_test_kit::Process;
 use raftsman_test_kit::process::isolated_command;
+use raftsman_test_kit::{Process, node};
 
 use crate::support::{RAFTSMAN, capture, unused_address};
 
@@ -25,7 +25,9 @@ pub(super) fn run(start: &str, lines: &[String]) -> String {
         let data = home.path().join(number.to_string()).display().to_string();
         let line = localize(&format!("{own} --join {all}").replace("/var/lib/raftsman", &data));
         let script = format!("exec {line}");
-        nodes.push(Process::spawn(&format!("n{number}"), isolated_command("bash").args(["-c", &script])));
+        let mut shell = isolated_command("bash");
+        nodes
+            .push(Process::spawn(&format!("n{number}"), shell.args(["-c", &script]).envs(node::ENVIRONMENT)));
     }
     for node in &mut nodes {
         node.wait_for_line(" started ");

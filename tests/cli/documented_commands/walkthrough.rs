@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
-use raftsman_test_kit::Process;
 use raftsman_test_kit::process::isolated_command;
 use raftsman_test_kit::wait::Wait;
+use raftsman_test_kit::{Process, node};
 
 use super::pages::{self, DEV_IN_BACKGROUND, DocumentedCommand};
 use crate::support::{RAFTSMAN, unused_address};
@@ -46,7 +46,8 @@ pub(super) fn run(steps: &[DocumentedCommand]) -> Result<(), String> {
         .current_dir(home.path())
         .env("PATH", format!("{}:{}", bin.display(), std::env::var("PATH").unwrap_or_default()))
         .env("CARGO_TARGET_DIR", home.path().join("target"))
-        .env("TMPDIR", home.path());
+        .env("TMPDIR", home.path())
+        .envs(node::ENVIRONMENT);
     // A failed script leaves background processes, which are killed with its group.
     let mut shell = Process::spawn_group("the walkthrough", &mut command);
     let status = Wait::new("the script to exit").timeout(SCRIPT_TIMEOUT).until(|| shell.exit_status()).ok();

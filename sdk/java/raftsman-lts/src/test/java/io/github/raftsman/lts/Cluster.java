@@ -53,7 +53,8 @@ final class Cluster implements AutoCloseable {
         String name = "n" + (node + 1);
         String join = peerPorts.stream().map(port -> "127.0.0.1:" + port).collect(Collectors.joining(","));
         return run(name, "jobtracker", "--node-name", name, "--data-dir", directory.resolve(name).toString(), "--join", join,
-                "--listen-client", "127.0.0.1:" + clientPorts.get(node), "--listen-peer", "127.0.0.1:" + peerPorts.get(node));
+                "--listen-client", "127.0.0.1:" + clientPorts.get(node), "--listen-peer", "127.0.0.1:" + peerPorts.get(node),
+                "--set", "limits.disk_free_min_percent=0");
     }
 
     private Process run(String log, String... arguments) throws IOException {
