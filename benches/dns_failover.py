@@ -49,7 +49,7 @@ def main() -> None:
 
 
 def failover_seconds(binary: Path, dns_state: str) -> float:
-    with running_cluster(binary, ClusterOptions(has_host_names=True, settings=["limits.disk_free_min_percent=0"])) as cluster:
+    with running_cluster(binary, ClusterOptions(has_host_names=True)) as cluster:
         assert cluster.dns
         wait_until(lambda: all(map(accepts_submit, cluster.nodes)), "every node accepts a submit")
         time.sleep(SETTLE_SECONDS)

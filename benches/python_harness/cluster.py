@@ -1,6 +1,7 @@
 """A cluster of JobTracker processes on loopback, with real data directories.
 
 The host's configuration file and the caller's RAFTSMAN_ variables do not apply, so every setting has its default unless it is given.
+The exception is `limits.disk_free_min_percent`, which is 0, because the host's disk may be nearly full.
 """
 
 import contextlib
@@ -17,7 +18,6 @@ from typing import Any
 
 import python_kit
 from python_kit import (
-    CONFIG_FILE,
     HOST,
     CommandError,
     FakeDns,
@@ -70,7 +70,6 @@ class Cluster:
         self.jobtrackers: list[Process] = []
         self._environment = {name: value for name, value in os.environ.items() if not name.startswith("RAFTSMAN_")}
         folder.mkdir(exist_ok=True)
-        (folder / CONFIG_FILE).touch()
         self.disks = [SyncDelay(folder, node.name) for node in self.nodes if options.delays_syncs]
         self.dns = FakeDns(folder) if options.has_host_names else None
         if self.dns:
