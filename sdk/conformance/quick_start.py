@@ -4,6 +4,8 @@
 The project is next to a checkout named `raftsman`. An `sh` block is executed. Any other block is saved under the file name that precedes
 it in backquotes. RAFTSMAN_BINARY runs the cluster. The program must print "hello", and may have at most 15 lines.
 The cheat sheet's program in the same language then runs in its place.
+
+Once the SDK is published, its README installs it from a registry. The test then installs the checkout's SDK instead.
 """
 
 from __future__ import annotations
@@ -23,6 +25,11 @@ BLOCK_TIMEOUT = 600.0
 BLOCK = re.compile(r"(?:`(?P<name>[^`\n]+)`[^`]*)?```(?P<language>\w+)\n(?P<text>.*?)```", re.DOTALL)
 ROOT = Path(__file__).resolve().parents[2]
 CHEAT_SHEET = ROOT / "docs/reference/cheat-sheet.md"
+# The commands that install a published SDK, and those that install the checkout's.
+LOCAL_INSTALLS = {
+    r"^go get (\S+/sdk/go)(@\S+)?$": r"go mod edit -require \1@v0.0.0 -replace \1=../raftsman/sdk/go",
+    r"^npm (install|i) raftsman(@\S+)?$": "npm install $(npm pack --silent ../raftsman/sdk/typescript)",
+}
 
 
 def first_job(readme: Path) -> list[tuple[str, str]]:
@@ -40,6 +47,12 @@ def cheat_sheet_program(file_name: str) -> str:
     return next(match["text"] for match in BLOCK.finditer(CHEAT_SHEET.read_text()) if match["language"] == language)
 
 
+def with_local_install(commands: str) -> str:
+    for published, local in LOCAL_INSTALLS.items():
+        commands = re.sub(published, local, commands, flags=re.MULTILINE)
+    return commands
+
+
 def main() -> None:
     raftsman = os.environ["RAFTSMAN_BINARY"]
     blocks = first_job(Path(sys.argv[1]) / "README.md")
@@ -53,7 +66,7 @@ def main() -> None:
             if name:
                 (project / name).write_text(text)
             else:
-                output += run("bash", "-ec", text, timeout_seconds=BLOCK_TIMEOUT, cwd=project, env=environment)
+                output += run("bash", "-ec", with_local_install(text), timeout_seconds=BLOCK_TIMEOUT, cwd=project, env=environment)
         assert "hello" in output, output
 
         (program, _), (_, command) = blocks[-2:]

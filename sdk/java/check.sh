@@ -63,7 +63,7 @@ build_and_test -Dlts.itself="$lts" -Dtest.boot4="$boot4" install
 # The README's `mvn install` needs no server: the tests that start one are skipped.
 build -pl raftsman-lts surefire:test -Dtest=ProgramsTest -Dsurefire.excludedEnvironmentVariables=PATH
 
-# The README's blocks, as its reader copies them.
+# The README's blocks, as its reader copies them. The README may name the published group, but the SDK was installed under the checkout's.
 block() { sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/{/^\`\`\`/d;p}" README.md | sed -n "$2"; }
 project="$out/first"
 mkdir -p "$project/src/main/java"
@@ -79,7 +79,7 @@ cat > "$project/pom.xml" << XML
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <dependencies>
-$(block xml '1,/<.dependency>/p')
+$(block xml '1,/<.dependency>/p' | sed 's/<groupId>io\.github\.[^<]*</<groupId>io.github.raftsman</')
   </dependencies>
 </project>
 XML
