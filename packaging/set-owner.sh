@@ -9,7 +9,8 @@ set -euo pipefail
 # shellcheck source=packaging/common.sh
 . "$(dirname "$0")/common.sh"
 [[ $# = 1 || ($# = 2 && $2 = --break-go-imports) ]] || fail "usage: set-owner.sh OWNER[/REPOSITORY] [--break-go-imports]"
-[[ $1 =~ ^[A-Za-z0-9][A-Za-z0-9-]{0,38}(/[A-Za-z0-9._-]+)?$ ]] || fail "'$1' must be the name of a GitHub account, or ACCOUNT/REPOSITORY"
+[[ $1 =~ ^[A-Za-z0-9][A-Za-z0-9-]{0,38}(/[A-Za-z0-9._-]+)?$ && $1 != */.git ]] \
+    || fail "'$1' must be the name of a GitHub account, or ACCOUNT/REPOSITORY"
 cd "$REPOSITORY"
 
 # Usage: replace OLD NEW

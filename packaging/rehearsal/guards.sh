@@ -36,6 +36,7 @@ expect_success "the site gets the manual" publish site
 grep -qx publish=true "$GITHUB_OUTPUT"
 
 expect_failure "must be the name of a GitHub account" packaging/set-owner.sh 'a&b'
+expect_failure "must be the name of a GitHub account" packaging/set-owner.sh other/.git
 expect_failure "usage" packaging/set-owner.sh other --go
 expect_success "so it will not be published" packaging/set-owner.sh other/jobs.git
 ! git grep -F "$OWNER_PLACEHOLDER" -- ':!packaging/common.sh' ':!docs/internals/releasing.md' || fail "set-owner.sh left these placeholders"
