@@ -1,8 +1,4 @@
-//! A program written against the Rust SDK of release 32f28c6b. RAFTSMAN_ADDR names an empty cluster.
-
-#[rustfmt::skip]
-#[path = "../../api/rust.rs"]
-mod api;
+//! A program that follows the Rust manual of release 1002dbf2. RAFTSMAN_ADDR names an empty cluster.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -10,10 +6,6 @@ use std::time::Duration;
 use raftsman::{JobClient, JobContext, JobResult, Payload, TaskTracker};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
-
-// The API list lacks the types of these two items, because the crate that defines them hides their module from its documentation.
-const _: &str = raftsman::protocol::JSON;
-const _: &str = <Tick as Payload>::KIND;
 
 const MOMENT: Duration = Duration::from_millis(10);
 static EFFECTS: Mutex<Vec<String>> = Mutex::new(Vec::new());
@@ -29,13 +21,6 @@ impl Payload for Decide {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Tick {}
-
-impl Payload for Tick {
-    const KIND: &'static str = "tick";
-}
-
-#[derive(Serialize, Deserialize)]
 struct Import {
     rows: u32,
 }
@@ -46,7 +31,7 @@ impl Payload for Import {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let old = TaskTracker::builder("shop").register(await_decision).register(overlap_next_occurrences);
+    let old = TaskTracker::builder("shop").register(await_decision);
     let old = old.register(|context: JobContext, import: Import| import_rows("old", context, import));
     let old = tokio::spawn(old.run_until(IMPORTING.notified()));
     let client = JobClient::builder().node_group("shop").connect().await?;
@@ -56,9 +41,6 @@ async fn main() -> anyhow::Result<()> {
     order.result::<()>().await?;
     expect(&["rejected: 18"]);
 
-    client.submit(Tick {}).repeat(10 * MOMENT, Some(2)).count_runs().await?.wait(None).await?;
-    expect(&["tick", "tick"]);
-
     let rows = client.submit(Import { rows: 2 }).await?;
     old.await??;
     let new = TaskTracker::builder("shop");
@@ -66,7 +48,7 @@ async fn main() -> anyhow::Result<()> {
     new.run_until(async move { rows.result::<()>().await.unwrap() }).await?;
     expect(&["row 0 on old", "row 1 on new"]);
 
-    println!("ok: the Rust program of 32f28c6b");
+    println!("ok: the Rust program of 1002dbf2");
     Ok(())
 }
 
@@ -76,12 +58,6 @@ async fn await_decision(context: JobContext, _: Decide) -> JobResult {
     let decision = signals.name("decision").timeout(Duration::from_secs(3_600)).await?;
     context.wait("cool-off", MOMENT).await?;
     record(format!("{}: {}", decision.signal, decision.payload.order));
-    Ok(())
-}
-
-async fn overlap_next_occurrences(_: JobContext, _: Tick) -> JobResult {
-    record("tick".into());
-    tokio::time::sleep(30 * MOMENT).await;
     Ok(())
 }
 

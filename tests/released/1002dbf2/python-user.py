@@ -1,4 +1,4 @@
-"""A program written against the Python SDK of release 32f28c6b. RAFTSMAN_ADDR names an empty cluster."""
+"""A program that follows the Python manual of release 1002dbf2. RAFTSMAN_ADDR names an empty cluster."""
 
 import contextlib
 import sys
@@ -34,6 +34,11 @@ def tick() -> None:
     """Overlaps the next occurrences, which are skipped."""
     effects.append("tick")
     time.sleep(0.3)
+
+
+@tracker.job("reset", secret_payload=True)
+def reset(link: str) -> None:
+    effects.append(link)
 
 
 @tracker.job("render")
@@ -87,6 +92,9 @@ def main() -> None:
     client.submit(tick, every="100ms", count=2, count_runs=True).result()
     expect("tick", "tick")
 
+    client.submit(reset, "secret link").result()
+    expect("secret link")
+
     film = client.submit(render)
     assert rendering.wait(60)
     film.cancel()
@@ -105,4 +113,4 @@ def main() -> None:
 if __name__ == "__main__":
     with tracker:
         main()
-    print("ok: the Python program of 32f28c6b")
+    print("ok: the Python program of 1002dbf2")

@@ -5,12 +5,13 @@ import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 
-/** A program written against the Java SDK of release 32f28c6b. RAFTSMAN_ADDR names an empty cluster. */
+/** A program that follows the Java manual of release 1002dbf2. RAFTSMAN_ADDR names an empty cluster. */
 public class JavaUser {
     static final Duration MOMENT = Duration.ofMillis(10);
     static final JobDefinition<Void, Boolean> DECIDE = define("decide");
     static final JobDefinition<Void, Boolean> PAY = define("pay").defaults(job -> job.atMostOnce(true));
-    static final JobDefinition<Void, Boolean> TICK = define("tick");
+    static final JobDefinition<String, Boolean> RESET =
+            JobDefinition.of("reset", String.class, Boolean.class).defaults(job -> job.secretPayload(true));
     static final JobDefinition<Void, Boolean> IMPORT = define("import");
     static final List<String> EFFECTS = new CopyOnWriteArrayList<>();
     static final CountDownLatch IMPORTING = new CountDownLatch(1);
@@ -20,19 +21,19 @@ public class JavaUser {
                 .enforceAtMostOnce(true)
                 .runner(DECIDE, (none, job) -> decide(job))
                 .runner(PAY, (none, job) -> pay())
-                .runner(TICK, (none, job) -> tick());
+                .runner(RESET, (link, job) -> EFFECTS.add(link));
         try (TaskTracker tracker = worker.start();
                 JobClient client = JobClient.builder().build()) {
             JobHandle order = client.submit(Job.workflow(Step.of(DECIDE)));
             order.signal("rejected", "too late");
-            order.result().orThrow();
+            order.result();
             expect("rejected: too late");
 
-            client.submit(Job.of("pay").retries(1).retryDelay(MOMENT)).result();
+            client.submit(Job.of("pay").retries(1)).result();
             expect("paid");
 
-            client.submit(Job.of("tick").repeat(Duration.ofMillis(100), 2).countRuns(true)).result();
-            expect("tick", "tick");
+            client.submit(RESET, "secret link").result();
+            expect("secret link");
 
             JobHandle rows;
             try (TaskTracker old = startImporter("old")) {
@@ -40,11 +41,11 @@ public class JavaUser {
                 IMPORTING.await();
             }
             try (TaskTracker successor = startImporter("new")) {
-                rows.result().orThrow();
+                rows.result();
             }
             expect("row 0 on old", "row 1 on new");
         }
-        System.out.println("ok: the Java program of 32f28c6b");
+        System.out.println("ok: the Java program of 1002dbf2");
     }
 
     /** The execution after the wait gets the same winner. */
@@ -58,12 +59,6 @@ public class JavaUser {
     static boolean pay() throws IOException {
         EFFECTS.add("paid");
         throw new IOException("the bank did not respond");
-    }
-
-    /** Overlaps the next occurrences, which are skipped. */
-    static boolean tick() throws InterruptedException {
-        Thread.sleep(300);
-        return EFFECTS.add("tick");
     }
 
     static TaskTracker startImporter(String name) {

@@ -1,4 +1,4 @@
-// A program written against the Go SDK of release 32f28c6b. RAFTSMAN_ADDR names an empty cluster.
+// A program that follows the Go manual of release 1002dbf2. RAFTSMAN_ADDR names an empty cluster.
 package main
 
 import (
@@ -17,7 +17,7 @@ const moment = 10 * time.Millisecond
 var (
 	decide     = raftsman.Define[none, none]("decide")
 	pay        = raftsman.Define[none, none]("pay", raftsman.Options{AtMostOnce: true})
-	tick       = raftsman.Define[none, none]("tick")
+	reset      = raftsman.Define[string, none]("reset", raftsman.Options{SecretPayload: true})
 	importRows = raftsman.Define[none, none]("import", raftsman.Options{NodeGroup: "imports"})
 	effects    = make(chan string, 10)
 )
@@ -30,7 +30,7 @@ func main() {
 	tracker.EnforceAtMostOnce = true
 	raftsman.AddWorker(tracker, decide, awaitDecision)
 	raftsman.AddWorker(tracker, pay, failAfterPaying)
-	raftsman.AddWorker(tracker, tick, overlapNextOccurrences)
+	raftsman.AddWorker(tracker, reset, sendLink)
 	stop := start(tracker)
 
 	order := must(decide.Submit(ctx, client, none{}))
@@ -43,9 +43,8 @@ func main() {
 	must(must(client.SubmitRequest(ctx, byName)).Wait(ctx))
 	expect("paid")
 
-	twice := raftsman.Options{Repeat: &raftsman.Repeat{Interval: 10 * moment, Count: 2, CountRuns: true}}
-	must(must(tick.Submit(ctx, client, none{}, twice)).Wait(ctx))
-	expect("tick", "tick")
+	must(must(reset.Submit(ctx, client, "secret link")).Result(ctx))
+	expect("secret link")
 	stop()
 
 	stop = startImporter(client, "old")
@@ -56,7 +55,7 @@ func main() {
 	must(rows.Result(ctx))
 	expect("row 1 on new")
 	stop()
-	fmt.Println("ok: the Go program of 32f28c6b")
+	fmt.Println("ok: the Go program of 1002dbf2")
 }
 
 // The execution after the wait gets the same winner.
@@ -78,9 +77,8 @@ func failAfterPaying(context.Context, *raftsman.Execution, none) (none, error) {
 	return none{}, errors.New("the bank did not respond")
 }
 
-func overlapNextOccurrences(context.Context, *raftsman.Execution, none) (none, error) {
-	effects <- "tick"
-	time.Sleep(30 * moment)
+func sendLink(_ context.Context, _ *raftsman.Execution, link string) (none, error) {
+	effects <- link
 	return none{}, nil
 }
 

@@ -1,4 +1,4 @@
-// A program written against the TypeScript SDK of release 32f28c6b. RAFTSMAN_ADDR names an empty cluster.
+// A program that follows the TypeScript manual of release 1002dbf2. RAFTSMAN_ADDR names an empty cluster.
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -6,7 +6,7 @@ import { defineJob, JobClient, Worker } from "raftsman";
 
 const decide = defineJob("decide");
 const pay = defineJob("pay", { atMostOnce: true });
-const tick = defineJob("tick", { every: { interval: "100ms", count: 2, countRuns: true } });
+const reset = defineJob<string>("reset", { secretPayload: true });
 const importRows = defineJob("import", { nodeGroup: "imports" });
 const effects: string[] = [];
 const progress = new EventEmitter();
@@ -22,10 +22,8 @@ const worker = new Worker({ concurrency: 4, enforceAtMostOnce: true })
     effects.push("paid");
     throw new Error("the bank did not respond");
   })
-  // This job overlaps the next occurrences, which are skipped.
-  .handle(tick, async () => {
-    effects.push("tick");
-    await sleep(300);
+  .handle(reset, (job) => {
+    effects.push(job.payload);
   });
 
 // The first row lasts until its worker drains.
@@ -54,11 +52,12 @@ await order.signal("rejected", "too late");
 await order.result();
 expect("rejected: too late");
 
-await (await client.submit(defineJob("pay", { retries: 1, backoff: "10ms" }))).wait();
+const payment = await client.submit(defineJob("pay", { retries: 1, backoff: "10ms" }));
+await assert.rejects(payment.result());
 expect("paid");
 
-await (await client.submit(tick)).wait();
-expect("tick", "tick");
+await (await client.submit(reset, "secret link")).result();
+expect("secret link");
 
 const importing = once(progress, "importing");
 const old = await startImporter("old");
@@ -71,4 +70,4 @@ expect("row 0 on old", "row 1 on new");
 
 await Promise.all([successor.close(), worker.close()]);
 await client.close();
-console.log("ok: the TypeScript program of 32f28c6b");
+console.log("ok: the TypeScript program of 1002dbf2");
