@@ -218,7 +218,7 @@ def work(ctx: JobContext) -> bytes | None:
     payload = base64.b64encode(ctx.payload).decode()
     if traceparent := ctx.trace.get("traceparent"):
         details["traceparent"] = traceparent
-    details.update(node_group=ctx.node_group, **retries_left(ctx))
+    details.update(node_group=ctx.node_group, retries_left=ctx.retries_left)
     emit(event="began", execution=execution, fencing_token=execution, payload_base64=payload, **details)
     # `interrupt=False` keeps injected exceptions out of this loop, but `save` must behave as it does in an ordinary job.
     ctx._is_interruptible = True
@@ -244,15 +244,10 @@ def work(ctx: JobContext) -> bytes | None:
             return finish(command)
 
 
-def retries_left(source: JobContext | JobFailure) -> dict[str, Any]:
-    """Returns the field of an event, unless the number is unknown."""
-    return {} if source.retries_left is None else {"retries_left": source.retries_left}
-
-
 def report_failure(failure: JobFailure) -> None:
     """The failure hook."""
     execution = str(failure.job.fencing_token)
-    emit(event="failed", execution=execution, cause=failure.cause, error=str(failure.error), **retries_left(failure))
+    emit(event="failed", execution=execution, cause=failure.cause, error=str(failure.error), retries_left=failure.retries_left)
 
 
 def call_in_job(ctx: JobContext, command: dict[str, Any]) -> dict[str, Any]:

@@ -1,7 +1,4 @@
-"""The typed jobs of the conformance driver, and their values in the suite's notation.
-
-The suite also runs this file with the released SDK, so it uses only that API.
-"""
+"""The typed jobs of the conformance driver, and their values in the suite's notation."""
 
 from __future__ import annotations
 

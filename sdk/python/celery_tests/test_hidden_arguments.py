@@ -4,12 +4,10 @@ import json
 import zlib
 
 import pytest
-from celery import chord, group
+from celery import chord
 from celery.exceptions import ChordError, MaxRetriesExceededError
-from kombu.exceptions import OperationalError
 
 from python_kit import wait_until
-from raftsman._api._operation import get
 from raftsman._encoding._serialization import decode_field
 from shop import add, early, give_up, late, length, note_failure
 
@@ -99,17 +97,3 @@ def test_the_sending_application_decides(site):
     site.configure()
     hidden, plain = (site.job(app.send_task(length.name, [SECRET], argsrepr=SECRET).id) for app in (hiding, site.app))
     assert (SECRET in json.dumps(hidden), SECRET in json.dumps(plain)) == (False, True)
-
-
-@pytest.mark.quick
-def test_nothing_is_sent_to_a_cluster_that_might_reveal_it(site, monkeypatch):
-    def read_level():
-        yield get("access", "caller")
-        return 18
-
-    monkeypatch.setattr("raftsman._api._levels.read_level", read_level)
-    site.install("hide_arguments")
-    for send in (length.s(SECRET), group(length.s(SECRET), length.s(SECRET))):
-        with pytest.raises(OperationalError, match="feature level is too low"):
-            send.delay()
-    assert site.count("ready") == 0

@@ -5,7 +5,6 @@ import subprocess
 import sys
 import time
 from datetime import timedelta
-from pathlib import Path
 
 import django
 import pytest
@@ -25,7 +24,6 @@ from shop import add, early, length, repeat
 
 LARGE = "x" * (1 << 20)
 #: The newest release that cannot read a reference.
-OLD_SDK = Path(__file__).parents[3] / "tests/released/32f28c6b/raftsman-0.1.2-py3-none-any.whl"
 
 
 def bodies(site):
@@ -107,22 +105,6 @@ def test_a_task_waits_while_its_body_cannot_be_read(site):
     site.worker().wait_for_output("its arguments cannot be read")
     site.redis.rename("saved", key)
     assert result.get(50) == len(LARGE)
-
-
-def test_an_older_worker_fails_a_reference_and_runs_the_other_new_messages(site, monkeypatch):
-    site.install("large_messages", "hide_arguments")
-    large, gated = length.delay(LARGE), add.apply_async((1, 2), raftsman_gate={"name": "tenants"})
-    site.configure()
-    with monkeypatch.context() as patch:
-        patch.setenv("PYTHONPATH", f"{OLD_SDK}:{os.environ['PYTHONPATH']}")
-        old = site.worker(name="old")
-    assert (gated.get(50), site.ended(large.id)["state"], site.starts("length")) == (3, "DEAD", 0)
-    assert "x-raftsman-large-message" in site.ended(large.id)["error"]
-    old.terminate()
-    site.processes.wait_for_exit(old)
-    site.worker()
-    site.operate("retry", large.id)
-    site.wait_for_state(large.id, "SUCCEEDED")
 
 
 @pytest.mark.quick

@@ -9,36 +9,14 @@ from typing import Any, Callable
 import pytest
 
 from jobtracker import Request, error_body, jobtracker
-from raftsman import AsyncJobClient, Breaker, Conflict, Gate, JobClient, NotAllowed, Rejected, Step, Steps, TaskTracker, Worker
+from raftsman import AsyncJobClient, Breaker, Gate, JobClient, NotAllowed, Rejected, Step, TaskTracker, Worker
 from raftsman.dev import DevCluster
 
 
-@pytest.mark.parametrize(
-    "call",
-    [
-        lambda client: client.submit("k", secret_payload=True),
-        lambda client: client.submit("raftsman.http", secret_payload=True),
-        lambda client: client.job("1.0").update(payload=1, secret_payload=True),
-        lambda client: client.submit(Steps(Step(Steps(Step("k", gate=Gate("g", breaker=0))), name="nested"))),
-        lambda client: client.gates().set(Gate("g", breaker=5)),
-        lambda client: client.gates().reset("g", "k"),
-        lambda client: client.group().cancel_waiting(),
-        lambda client: client.schedules.put("k", task_id="t", every=60),
-        lambda client: client.job("1.0").logs(after=None),
-        lambda client: client.job("1.0").retry(include_failed=True),
-    ],
-)
-def test_a_cluster_that_would_ignore_a_field_never_receives_it(call: Callable[[JobClient], object]) -> None:
-    with jobtracker(lambda _: {"feature_level": 18}) as server, pytest.raises(Conflict, match="finish-upgrade"):
-        call(JobClient(server.address))
-    assert server.next().path == "/v1/cluster" and server.requests.empty()
-
-
-@pytest.mark.parametrize(("level", "body"), [(18, {}), (19, {"include_failed": True})])
-def test_dismiss_includes_failed_runs_where_the_cluster_can(level: int, body: dict[str, Any]) -> None:
-    with jobtracker(lambda _: {"feature_level": level, "outcome": "DISMISSED"}) as server:
+def test_dismiss_includes_failed_runs() -> None:
+    with jobtracker(lambda _: {"outcome": "DISMISSED"}) as server:
         assert JobClient(server.address).job("1.0").dismiss() == "DISMISSED"
-    assert server.next("/v1/jobs").body == body
+    assert server.next("/v1/jobs").body == {"include_failed": True}
 
 
 def test_cancel_waiting_adds_up_its_pages_and_gives_each_its_own_key() -> None:
@@ -46,7 +24,7 @@ def test_cancel_waiting_adds_up_its_pages_and_gives_each_its_own_key() -> None:
 
     def respond(request: Request) -> Any:
         cancelled, token = pages[(request.body or {}).get("page_token", "")]
-        return {"feature_level": 19, "cancelled": str(cancelled), "next_page_token": token}
+        return {"cancelled": str(cancelled), "next_page_token": token}
 
     with jobtracker(respond) as server:
         assert JobClient(server.address).group("mail").cancel_waiting() == 5
@@ -57,7 +35,6 @@ def test_a_log_page_continues_past_an_empty_response() -> None:
     def respond(request: Request) -> Any:
         entries = [{"level": "INFO", "type": "BIZ", "text": "line"}] if "after=middle" in request.path else []
         return {
-            "feature_level": 19,
             "entries": entries,
             "cursor": "end" if entries else "middle",
             "at_end": False,
@@ -69,16 +46,9 @@ def test_a_log_page_continues_past_an_empty_response() -> None:
     assert ([line.text for line in page.lines], page.cursor) == (["line"], "end")
 
 
-@pytest.mark.parametrize(
-    ("message", "metadata"),
-    [
-        ("denied", {"required_roles": "viewer,operator,admin"}),
-        ("requires a token that has the role viewer, operator or admin", {}),
-    ],
-)
-def test_a_denied_call_names_the_required_roles(message: str, metadata: dict[str, str]) -> None:
-    body = error_body("PERMISSION_DENIED", message)
-    body["error"]["details"][0]["metadata"] = metadata
+def test_a_denied_call_names_the_required_roles() -> None:
+    body = error_body("PERMISSION_DENIED")
+    body["error"]["details"][0]["metadata"] = {"required_roles": "viewer,operator,admin"}
     with jobtracker(lambda _: (403, body)) as server, pytest.raises(NotAllowed) as raised:
         JobClient(server.address).groups()
     assert raised.value.required_roles == ("viewer", "operator", "admin")

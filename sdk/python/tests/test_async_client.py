@@ -116,7 +116,6 @@ STORED = {
 #: One response that is valid for every request.
 UNIVERSAL = {
     **ACCEPTED,
-    "feature_level": 99,
     "done": True,
     "state": "SUCCEEDED",
     "run": RUN,

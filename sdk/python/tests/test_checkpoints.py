@@ -18,25 +18,22 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from jobtracker import TIMEOUT, jobtracker
+from jobtracker import TIMEOUT
 from python_kit import Process, wait_until
 from raftsman import (
     AsyncJobClient,
-    Conflict,
     JobClient,
     JobContext,
     Middleware,
     Parked,
     Rejected,
-    Step,
-    Steps,
     TaskTracker,
     UnreadableValue,
 )
 from raftsman._support._memory_checkpoints import MemoryCheckpoints
 from raftsman.dev import DevCluster
 from raftsman.otel import OpenTelemetryMiddleware
-from raftsman.testing import JobRun, run_job
+from raftsman.testing import JobRun, RecordingTransport, run_job
 from workers import SEARCH_PATH
 
 
@@ -239,19 +236,8 @@ def test_a_mistake_fails_the_run_even_if_it_is_suppressed(job: Callable[..., Any
     assert failed.outcome == "EXECUTE_FAILED" and error in failed.error
 
 
-def test_an_older_cluster_never_receives_the_new_fields() -> None:
-    accepted = {"feature_level": 15, "job_id": "1.0", "outcome": "ACCEPTED", "revision": 1}
-    with jobtracker(lambda _: accepted) as server, JobClient(server.address) as client:
-        job = client.submit("k", every=5, fixed_delay=False, at_most_once=False)
-        calls: list[Callable[[], object]] = [
-            lambda: client.submit(Steps(Step(Steps(Step(None, signal="go")), name="nested"))),
-            lambda: job.update(at_most_once=True),
-            lambda: job.update(fixed_delay=True),
-            lambda: job.retry(from_start=True),
-        ]
-        for call in calls:
-            with pytest.raises(Conflict, match="upgrade"):
-                call()
+def test_a_fixed_delay_needs_an_interval() -> None:
+    with JobClient(transport=RecordingTransport()) as client:
         with pytest.raises(Rejected, match="every=DELAY"):
             client.submit("k", fixed_delay=True)
 

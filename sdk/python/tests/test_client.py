@@ -30,8 +30,6 @@ from raftsman import (
     OutcomeUnknown,
     RaftsmanError,
     Rejected,
-    Step,
-    Steps,
     TaskTracker,
 )
 from raftsman._api import _access as access
@@ -332,27 +330,12 @@ def test_jobs_are_filtered_by_search_text_owner_and_tags() -> None:
         assert tracker.next().path.endswith("&search=a+b&owner=billing&tags=eu&tags=money")
 
 
-@pytest.mark.parametrize("status", [{"feature_level": 8}, (403, error_body("PERMISSION_DENIED"))])
-def test_trigger_sends_overrides(status: Any) -> None:
-    responses = {"/v1/cluster": status, "/v1/jobs/42.0": (403, error_body("PERMISSION_DENIED"))}
+def test_trigger_sends_overrides() -> None:
+    responses = {"/v1/jobs/42.0": (403, error_body("PERMISSION_DENIED"))}
     with jobtracker(lambda call: responses.get(call.path, {"outcome": "TRIGGERED"})) as tracker:
         assert JobClient(tracker.address).job("42.0").trigger(payload={"id": 7}, params={"day": "monday"}) == "TRIGGERED"
         overrides = tracker.next("/v1/jobs/42.0/trigger").body["overrides"]
     assert overrides == {"content_type": "application/json", "payload": '{"id":7}', "params": {"day": "monday"}}
-
-
-def test_overrides_are_not_sent_to_a_cluster_that_could_ignore_them() -> None:
-    with jobtracker(lambda _: {"feature_level": 7, "outcome": "TRIGGERED"}) as tracker:
-        job = JobClient(tracker.address).job("42.0")
-        with pytest.raises(Conflict, match="finish-upgrade"):
-            job.trigger(params={"day": "monday"})
-        assert job.trigger("as usual") == "TRIGGERED"
-        assert tracker.next("/v1/jobs/42.0/trigger").body == {"reason": "as usual"}
-
-
-def test_a_step_that_calls_a_url_is_not_sent_to_a_cluster_that_gives_it_to_any_worker() -> None:
-    with jobtracker(lambda _: {"feature_level": 17}) as tracker, pytest.raises(Conflict, match="call a URL"):
-        JobClient(tracker.address).submit(Steps(Step("raftsman.http")))
 
 
 def test_a_request_id_gives_the_same_task_id_only_to_the_same_job() -> None:
@@ -371,7 +354,6 @@ def test_a_request_id_gives_the_same_task_id_only_to_the_same_job() -> None:
 
 
 def test_a_request_id_can_be_a_number_or_bytes() -> None:
-    """Released versions accepted both."""
     request_ids: list[Any] = ["42", 42, b"42"]
     with jobtracker(lambda _: ACCEPTED) as server, JobClient(server.address) as client:
         for request_id in request_ids:

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
-from datetime import date, datetime, timezone
-from typing import Any, Callable
+from datetime import datetime, timezone
+from typing import Any
 
 import pytest
 
-from jobtracker import Request, error_body, jobtracker
-from raftsman import Conflict, Gate, GateWait, Job, JobClient, JobInfo, NotFound, Rejected, Step, Steps, TaskTracker
+from jobtracker import Request, jobtracker
+from raftsman import Conflict, Gate, GateWait, JobClient, JobInfo, NotFound, Rejected, Steps, TaskTracker
 from raftsman.errors import batch_rejection
 from raftsman.options import encode_options
-from test_workflows import WorkflowLeader, run
 
 NEW_YEAR = datetime(2031, 1, 1, tzinfo=timezone.utc)
 
@@ -24,12 +23,10 @@ def export() -> None:
 
 
 @contextlib.contextmanager
-def recording(level: list[int]) -> Iterator[tuple[JobClient, list[Any]]]:
+def recording() -> Iterator[tuple[JobClient, list[Any]]]:
     changes: list[Any] = []
 
     def respond(request: Request) -> Any:
-        if request.path == "/v1/cluster":
-            return {"feature_level": level[0]}
         changes.append(request.body)
         return {"job_id": "1.0", "outcome": "ACCEPTED", "revision": 1, "changed": True, "committed": {}}
 
@@ -38,7 +35,7 @@ def recording(level: list[int]) -> Iterator[tuple[JobClient, list[Any]]]:
 
 
 def test_the_gate_of_a_function_is_a_default() -> None:
-    with recording([10]) as (client, changes):
+    with recording() as (client, changes):
         client.submit(export, gate_key="acme")
         client.submit(export, gate=None)
         client.submit(Steps().then("list").each(export, gate_key_from_item=True))
@@ -54,13 +51,13 @@ def test_a_limit_of_zero_is_sent_and_a_name_declares_nothing() -> None:
 
 
 def test_an_update_removes_settings_with_none() -> None:
-    with recording([10]) as (client, changes):
+    with recording() as (client, changes):
         client.job("1.0").update(gate=None, calendar=None, end_time=None)
     assert changes[0]["job"] == {"gate": None, "cron": {"calendar": None, "shift": None}, "end_time": None}
 
 
 def test_mistakes_are_rejected_before_anything_is_sent() -> None:
-    with recording([10]) as (client, changes):
+    with recording() as (client, changes):
         with pytest.raises(Rejected, match="task_id"):
             client.submit("a", debounce=5)
         with pytest.raises(Rejected, match="only to cron"):
@@ -68,41 +65,6 @@ def test_mistakes_are_rejected_before_anything_is_sent() -> None:
         with pytest.raises(TypeError, match="not a day"):
             client.calendars().set("office", holidays=[NEW_YEAR])
     assert changes == []
-
-
-def test_nothing_is_sent_until_the_feature_level_is_10() -> None:
-    level = [9]
-    with recording(level) as (client, changes):
-        client.submit("a", shards=2)
-        calls: list[Callable[[], Any]] = [
-            lambda: client.submit(export),
-            lambda: client.submit(Steps(Step(Steps().then(export), name="nested"))),
-            lambda: client.submit("a", task_id="t", debounce=5),
-            lambda: client.cron("a", "0 0 * * *", calendar="office"),
-            lambda: client.submit("a", every=5, start_time=NEW_YEAR),
-            lambda: client.job("1.0").update(spread=60),
-            lambda: client.gates().set(Gate("g")),
-            lambda: client.calendars().set("office", holidays=[date(2031, 1, 1)]),
-        ]
-        with pytest.raises(Conflict, match="feature level"):
-            client.submit_many([Job("a"), Job("a", gate="g")])
-        for call in calls:
-            with pytest.raises(Conflict, match="feature level"):
-                call()
-        assert len(changes) == 1
-        level[0] = 10
-        for call in calls:
-            call()
-        assert len(changes) == 1 + len(calls)
-
-
-@pytest.mark.parametrize(("level", "action"), [(9, "EXECUTE_FAILED"), (10, "EXECUTE_SUCCESS"), (None, "EXECUTE_SUCCESS")])
-def test_returned_steps_with_a_gate_need_level_10_if_the_token_can_read_it(level: int | None, action: str) -> None:
-    leader = WorkflowLeader()
-    for route in ("cluster", "clients"):
-        leader.scripted[route] = [{"feature_level": level} if level else (403, error_body("PERMISSION_DENIED"))]
-    assert run(leader, lambda: Steps().then(export))["action"] == action
-    assert len(leader.emits) == (action == "EXECUTE_SUCCESS")
 
 
 def test_settings_and_waits_are_read_back() -> None:

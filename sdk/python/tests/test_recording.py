@@ -9,7 +9,7 @@ from typing import Any, Callable
 import pytest
 
 from jobtracker import jobtracker
-from raftsman import AsyncJobClient, Conflict, Job, JobClient, RaftsmanError, Rejected
+from raftsman import AsyncJobClient, Job, JobClient, RaftsmanError, Rejected
 from raftsman.testing import RecordingTransport
 
 
@@ -72,11 +72,9 @@ def test_a_call_that_needs_a_cluster_raises(call: Callable[[JobClient], object])
         call(JobClient(transport=RecordingTransport()))
 
 
-def test_a_block_captures_a_client_with_an_address_and_leaves_it_no_feature_level() -> None:
-    with jobtracker(lambda _: {"feature_level": 18}) as old_cluster:
-        client = JobClient(old_cluster.address)
+def test_a_block_captures_a_client_with_an_address() -> None:
+    with jobtracker(lambda _: {}) as server:
+        client = JobClient(server.address)
         with RecordingTransport() as recorder:
             client.submit("k", secret_payload=True)
-        assert len(recorder.jobs()) == 1 and old_cluster.requests.empty()
-        with pytest.raises(Conflict, match="secret_payload"):
-            client.submit("k", secret_payload=True)
+        assert len(recorder.jobs()) == 1 and server.requests.empty()

@@ -12,8 +12,7 @@ from typing import Any, TypedDict
 import pydantic
 import pytest
 
-from jobtracker import Leader, jobtracker
-from raftsman import Access, Conflict, Job, JobClient, JobFailure, Rejected, Step, Steps, TaskTracker, bind
+from raftsman import Access, Job, JobClient, JobFailure, Rejected, Step, Steps, TaskTracker, bind
 from raftsman._encoding import _warnings
 from raftsman._runtime._fail_store import FailStore
 from raftsman.testing import RecordingTransport, run_job
@@ -66,17 +65,6 @@ def test_a_derived_task_id_reveals_nothing_about_a_secret_payload(raftsman_recor
             JobClient().submit("k", pin, request_id="r", secret_payload=is_secret)
     ids = [job.task_id for job in raftsman_recorder.jobs()]
     assert ids[0] == ids[1] and ids[2] != ids[3]
-
-
-def test_a_declared_secret_schedule_is_not_sent_to_an_old_cluster() -> None:
-    leader = Leader()
-    leader.scripted["cluster"] = [{"feature_level": 18}]
-    with jobtracker(leader.respond) as server:
-        tracker = TaskTracker("secrets", access=Access(server.address))
-        tracker.cron(tracker.job("k")(lambda: None), "@daily", SECRET, secret_payload=True)
-        with pytest.raises(Conflict, match="secret_payload"):
-            tracker.start(20)
-    assert not any(SECRET in str(server.requests.get().body) for _ in range(server.requests.qsize()))
 
 
 PIN = "hunter2"

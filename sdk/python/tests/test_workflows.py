@@ -1,4 +1,4 @@
-"""Tests of workflows against a mock JobTracker: definitions, feature levels, and failures of `emit`."""
+"""Tests of workflows against a mock JobTracker: definitions and failures of `emit`."""
 
 from __future__ import annotations
 
@@ -9,9 +9,8 @@ from typing import Any, Callable
 
 import pytest
 
-from jobtracker import HANG_UP, Leader, Request, error_body, jobtracker
-from raftsman import Access, Conflict, Item, Job, JobClient, JobContext, Rejected, Step, Steps, TaskTracker
-from raftsman._api._levels import _level_of
+from jobtracker import HANG_UP, Leader, error_body, jobtracker
+from raftsman import Access, Item, JobContext, Rejected, Step, Steps, TaskTracker
 from raftsman.options import encode_options
 
 
@@ -88,15 +87,6 @@ def test_each_takes_its_items_from_before_an_approval() -> None:
     assert (last["items_from"], last["after"]) == ("a", ["ok"])
 
 
-def test_reports_need_their_feature_level() -> None:
-    levels = [_level_of(encode_options({"notify_report_on": runs})) for runs in ("OUTPUT", "SUCCESS", "NEVER")]
-    assert levels == [18, 18, 0]
-
-
-def test_closing_failures_needs_its_feature_level() -> None:
-    assert _level_of(encode_options({"every": 60, "close_failures": "ON_SUCCESS"})) == 19
-
-
 def test_approvers_imply_an_approval() -> None:
     job = encode_options({"steps": Steps().then(None, name="ok", approvers=("ann",)), "notify_finish_within": 2})
     assert job["steps"] == [{"name": "ok", "approval": True, "approvers": ["ann"]}]
@@ -127,34 +117,6 @@ def test_mistakes_in_definitions_are_reported() -> None:
         Step(None, approval=True)
     with pytest.raises(Rejected, match="no steps"):
         encode_options({"steps": Steps()})
-
-
-@pytest.mark.parametrize("is_scoped", [False, True])
-def test_nothing_is_sent_until_the_feature_level_is_9(is_scoped: bool) -> None:
-    level, changes = [8], []
-
-    def respond(request: Request) -> Any:
-        if request.path == "/v1/cluster" and is_scoped:
-            return 403, error_body("PERMISSION_DENIED")
-        if request.path in ("/v1/cluster", "/v1/clients"):
-            return {"feature_level": level[0], "client_id": "1.0"}
-        changes.append(request.body)
-        return {"job_id": "1.0", "outcome": "ACCEPTED", "revision": 1}
-
-    with jobtracker(respond) as server, JobClient(server.address) as client:
-        calls: list[Callable[[], Any]] = [
-            lambda: client.submit(Steps().then("a")),
-            lambda: client.submit_many([Job("a"), Job("a", shards="auto")]),
-            lambda: client.job("1.0").update(labels={"gpu": "a100"}),
-            lambda: client.job("1.0").retry(skip=["a"]),
-        ]
-        for call in calls:
-            with pytest.raises(Conflict, match="feature level"):
-                call()
-        assert changes == []
-        level[0] = 9
-        calls[0]()
-        assert changes[0]["steps"] == [{"name": "a", "kind": "a"}]
 
 
 def test_items_are_streamed_in_numbered_batches_before_the_steps_and_the_result() -> None:
@@ -230,17 +192,3 @@ def test_async_job_emits_its_inputs() -> None:
 
     assert run(leader, job)["action"] == "EXECUTE_SUCCESS"
     assert [base64.b64decode(item["payload_base64"]) for item in leader.emits[0]["items"]] == [b'{"n":%d}' % n for n in range(3)]
-    assert "labels" not in leader.polls[0]
-
-
-def test_on_demand_jobs_step_options_and_cleanup_need_feature_level_13() -> None:
-    with jobtracker(lambda _: {"feature_level": 12}) as server, JobClient(server.address) as client:
-        calls: list[Callable[[], Any]] = [
-            lambda: client.submit("a", on_demand=True),
-            lambda: client.submit(Steps().then(Steps().then("a", secrets=[]), name="group")),
-            lambda: client.job("1.0").update(steps=Steps().then("a", optional=True)),
-            lambda: client.job("1.0").terminate(run_id="1.0/0", cleanup=True),
-        ]
-        for call in calls:
-            with pytest.raises(Conflict, match="feature level is too low"):
-                call()

@@ -11,7 +11,7 @@ from .aio import AsyncJobClient, AsyncJobHandle
 from .arguments import BoundJob, bind
 from .calendars import AsyncCalendars, Calendar, Calendars
 from .checkpoints import Checkpoint, ParkedWait, RunCheckpoints, RunInfo, UnreadSignal
-from .client import JobClient, JobHandle, JobInfo, JobResult, LogLine
+from .client import JobClient, JobHandle
 from .context import Failed, JobContext, Killed, Later, Parked, SignalTimeout, Stopped, current_job
 from .errors import (
     Conflict,
@@ -32,20 +32,13 @@ from .feedback import AsyncListener, Feedback, Listener
 from .gates import AsyncGates, Breaker, BreakerStatus, Gate, GateKeyStatus, Gates, GateStatus, GateWait, KeyLimits
 from .groups import AsyncGroup, Group, GroupCounts, GroupInfo, GroupPause, WorkerInfo
 from .items import Input, Item
-from .job_info import LogPage, Progress
+from .job_info import JobInfo, JobResult, LogLine, LogPage, Progress
 from .middleware import Middleware
 from .options import Job, JobOptions, SubmitOptions
 from .progress import Backfill, Cause, Child, Explanation, StepStatus
 from .schedules import AsyncSchedules, CronPreview, ScheduleInfo, Schedules
 from .steps import Condition, Step, StepOptions, Steps
 from .tasktracker import TaskTracker
-
-Ended = JobResult
-"""@private The released name of `JobResult`."""
-NotDone = NotApplied
-"""@private The released name of `NotApplied`."""
-Refused = Rejected
-"""@private The released name of `Rejected`."""
 
 __all__ = [
     "Access",
@@ -68,7 +61,6 @@ __all__ = [
     "Condition",
     "Conflict",
     "CronPreview",
-    "Ended",
     "Explanation",
     "Failed",
     "Feedback",
@@ -102,7 +94,6 @@ __all__ = [
     "Middleware",
     "NotAllowed",
     "NotApplied",
-    "NotDone",
     "NotFinished",
     "NotFound",
     "OutcomeUnknown",
@@ -110,7 +101,6 @@ __all__ = [
     "ParkedWait",
     "Progress",
     "RaftsmanError",
-    "Refused",
     "Rejected",
     "RunCheckpoints",
     "RunInfo",

@@ -247,7 +247,7 @@ class AsyncJobHandle(Generic[Result, Typed]):
         """See `JobHandle.logs`. Use it with `async for`, or await it if you pass `after`."""
         if after is NOT_GIVEN:
             return self._client._iterate(_job_operations.logs(self.id))
-        return self._client._perform(_job_operations.logs_after(self.job.client._level, self.id, after))
+        return self._client._perform(_job_operations.logs_after(self.id, after))
 
     async def steps(self, *, run_id: str | None = None) -> dict[str, StepStatus]:
         """See `JobHandle.steps`."""
@@ -296,9 +296,7 @@ class AsyncJobHandle(Generic[Result, Typed]):
         """See `JobHandle.backfill`."""
         fields = {"parallel": parallel, "missing": missing, "priority": priority, "dry_run": dry_run}
         return await self._client._perform(
-            _job_operations.backfill(
-                self.job.client._level, self.id, (start, end), self._client.job, request_id=request_id, **fields
-            )
+            _job_operations.backfill(self.id, (start, end), self._client.job, request_id=request_id, **fields)
         )
 
     async def cancel(self, reason: str = "") -> str:
@@ -307,9 +305,7 @@ class AsyncJobHandle(Generic[Result, Typed]):
 
     async def terminate(self, reason: str = "", *, run_id: str | None = None, cleanup: bool = False) -> str:
         """See `JobHandle.terminate`."""
-        return await self._client._perform(
-            _job_operations.terminate(self.job.client._level, self.id, reason, run_id, cleanup=cleanup)
-        )
+        return await self._client._perform(_job_operations.terminate(self.id, reason, run_id, cleanup=cleanup))
 
     async def suspend(self, reason: str = "") -> str:
         """See `JobHandle.suspend`."""
@@ -330,7 +326,6 @@ class AsyncJobHandle(Generic[Result, Typed]):
         """See `JobHandle.trigger`."""
         return await self._client._perform(
             _job_operations.trigger(
-                self.job.client._level,
                 self.id,
                 reason,
                 payload=rebind(self.job._bound, payload),
@@ -350,9 +345,7 @@ class AsyncJobHandle(Generic[Result, Typed]):
     ) -> str:
         """See `JobHandle.start_run`."""
         overrides = {"payload": rebind(self.job._bound, payload), "content_type": content_type, "params": params}
-        return await self._client._perform(
-            _job_operations.start_run(self.job.client._level, self.id, reason, request_id=request_id, **overrides)
-        )
+        return await self._client._perform(_job_operations.start_run(self.id, reason, request_id=request_id, **overrides))
 
     async def retry(
         self,
@@ -365,14 +358,12 @@ class AsyncJobHandle(Generic[Result, Typed]):
     ) -> str:
         """See `JobHandle.retry`."""
         return await self._client._perform(
-            _job_operations.retry(
-                self.job.client._level, self.id, reason, rerun, skip, from_start=from_start, include_failed=include_failed
-            )
+            _job_operations.retry(self.id, reason, rerun, skip, from_start=from_start, include_failed=include_failed)
         )
 
     async def dismiss(self, reason: str = "") -> str:
         """See `JobHandle.dismiss`."""
-        return await self._client._perform(_job_operations.dismiss(self.job.client._level, self.id, reason))
+        return await self._client._perform(_job_operations.dismiss(self.id, reason))
 
     async def delete(self, reason: str = "") -> str:
         """See `JobHandle.delete`."""
@@ -384,7 +375,5 @@ class AsyncJobHandle(Generic[Result, Typed]):
         """See `JobHandle.update`."""
         payload = rebind(self.job._bound, payload)
         return await self._client._perform(
-            _job_operations.update(
-                self.job.client._level, self.id, reason, payload=payload, expected_revision=expected_revision, options=options
-            )
+            _job_operations.update(self.id, reason, payload=payload, expected_revision=expected_revision, options=options)
         )

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import TYPE_CHECKING, Any, Union
 
-from ._api._levels import FeatureLevel
 from ._api._operation import Operation, delete, get, post
 
 if TYPE_CHECKING:
@@ -53,10 +52,10 @@ class Calendar:
 
 
 class Calendars:
-    """The cluster's calendars; see `JobClient.calendars`. Changes require an unscoped operator and feature level 10."""
+    """The cluster's calendars; see `JobClient.calendars`. Changes require an unscoped operator."""
 
     def __init__(self, client: JobClient) -> None:
-        self._perform, self._level = client._perform, client._level
+        self._perform = client._perform
 
     def list(self) -> builtins.list[Calendar]:
         """Returns the calendars without their days, sorted by name."""
@@ -83,18 +82,18 @@ class Calendars:
         `expected_revision`, if that is given; 0 requires that the calendar does not exist.
         """
         fields = _encode_calendar(holidays, workdays, weekend, covered_until)
-        return self._perform(_set(self._level, name, fields, expected_revision))
+        return self._perform(_set(name, fields, expected_revision))
 
     def delete(self, name: str) -> None:
         """Deletes a calendar. Raises `Conflict` if an active job uses it."""
-        self._perform(_delete(self._level, name))
+        self._perform(_delete(name))
 
 
 class AsyncCalendars:
     """The awaitable version of `Calendars`; see `AsyncJobClient.calendars`."""
 
     def __init__(self, client: AsyncJobClient) -> None:
-        self._perform, self._level = client._perform, client.client._level
+        self._perform = client._perform
 
     async def list(self) -> builtins.list[Calendar]:
         """See `Calendars.list`."""
@@ -116,11 +115,11 @@ class AsyncCalendars:
     ) -> bool:
         """See `Calendars.set`."""
         fields = _encode_calendar(holidays, workdays, weekend, covered_until)
-        return await self._perform(_set(self._level, name, fields, expected_revision))
+        return await self._perform(_set(name, fields, expected_revision))
 
     async def delete(self, name: str) -> None:
         """See `Calendars.delete`."""
-        await self._perform(_delete(self._level, name))
+        await self._perform(_delete(name))
 
 
 def _list() -> Operation[list[Calendar]]:
@@ -132,13 +131,11 @@ def _get(name: str) -> Operation[Calendar]:
     return Calendar.of((yield get("calendars", name))["calendar"])
 
 
-def _set(level: FeatureLevel, name: str, fields: dict[str, Any], expected_revision: int | None) -> Operation[bool]:
-    yield from level.require_gates()
+def _set(name: str, fields: dict[str, Any], expected_revision: int | None) -> Operation[bool]:
     return bool((yield post("calendars", name, body={**fields, "expected_revision": expected_revision})).get("changed"))
 
 
-def _delete(level: FeatureLevel, name: str) -> Operation[None]:
-    yield from level.require_gates()
+def _delete(name: str) -> Operation[None]:
     yield delete("calendars", name)
 
 

@@ -11,11 +11,10 @@ from typing import TYPE_CHECKING, Any, Callable, Literal, NoReturn, TypedDict, T
 from ._api import _job_operations, _redirect, _submit
 from ._api._access import Access
 from ._api._job_operations import NOT_GIVEN
-from ._api._levels import FeatureLevel
 from ._api._operation import Operation, Pages, perform
 from ._api._recording import RecordingTransport, unsupported_call
 from ._api._transport import Transport
-from ._support import _aliases, _guesses
+from ._support import _guesses
 from ._support._typing import AsyncReturns, Generic, Payload, Plain, Result, Returns, Typed, Value
 from .arguments import BoundJob, rebind
 from .calendars import Calendars
@@ -25,10 +24,7 @@ from .errors import Rejected
 from .feedback import Feedback, Listener
 from .gates import Gates
 from .groups import Group, GroupInfo, list_groups
-from .job_info import JobInfo as JobInfo  # noqa: PLC0414 (the released location of the class)
-from .job_info import JobResult as JobResult  # noqa: PLC0414
-from .job_info import LogLine as LogLine  # noqa: PLC0414
-from .job_info import LogPage
+from .job_info import JobInfo, JobResult, LogLine, LogPage
 from .middleware import Middleware, check_middleware
 from .options import Job, JobOptions, Kind, SubmitOptions
 from .progress import Backfill, Child, Explanation, StepStatus
@@ -47,7 +43,6 @@ class _Settings(TypedDict, total=False):
     node_group: str
     identity: str | None
     request_timeout: float
-    patience: float
     access: Access | None
     middleware: Iterable[Middleware]
     transport: RecordingTransport | None
@@ -78,7 +73,6 @@ class JobClient(Generic[Typed]):
     def __init__(
         self: JobClient[bool], addresses: str | None = None, *, typed_results: bool = False, **settings: Unpack[_Settings]
     ) -> None: ...
-    @_aliases.keyword_aliases(patience="request_timeout")
     @_guesses.explain_keywords(_guesses.CLIENT)
     def __init__(
         self,
@@ -101,17 +95,8 @@ class JobClient(Generic[Typed]):
         self.node_group = node_group
         self.identity = identity or f"client-{uuid.uuid4().hex[:16]}"
         self.request_timeout = request_timeout
-        self._level, self._typed_results = FeatureLevel(), typed_results
+        self._typed_results = typed_results
         self._middleware = check_middleware(middleware)
-
-    @property
-    def patience(self) -> float:
-        """@private The released name of `request_timeout`."""
-        return self.request_timeout
-
-    @patience.setter
-    def patience(self, seconds: float) -> None:
-        self.request_timeout = seconds
 
     # One overload for each shape of a job function lets type checkers compare the payload with its parameter.
     @overload
@@ -267,7 +252,7 @@ class JobClient(Generic[Typed]):
 
     @property
     def _submitter(self) -> _submit.Submitter:
-        return _submit.Submitter(self.node_group, self._middleware, self._level)
+        return _submit.Submitter(self.node_group, self._middleware)
 
     def _handle_for(self, kind: Kind | Steps, result: dict[str, Any]) -> JobHandle:
         function = kind if self._typed_results and callable(kind) else None
@@ -284,10 +269,6 @@ class JobClient(Generic[Typed]):
         while pages and token != "":
             page, token = self._perform(pages.fetch(token))
             yield from page
-
-
-Ended = JobResult
-"""@private The released name of `JobResult`."""
 
 
 @dataclass(frozen=True)
@@ -342,11 +323,11 @@ class JobHandle(Generic[Result, Typed]):
         """Iterates over the job log, which holds the job's events and the lines that its code logged.
 
         With `after`, it instead returns a `LogPage` of up to 1,000 new lines. Pass `None` or an empty string at first, and then
-        the `cursor` of the previous page. That needs feature level 19.
+        the `cursor` of the previous page.
         """
         if after is NOT_GIVEN:
             return self.client._iterate(_job_operations.logs(self.id))
-        return self.client._perform(_job_operations.logs_after(self.client._level, self.id, after))
+        return self.client._perform(_job_operations.logs_after(self.id, after))
 
     def steps(self, *, run_id: str | None = None) -> dict[str, StepStatus]:
         """Returns the progress of each step by name, for the newest run or for the run `run_id`."""
@@ -402,7 +383,7 @@ class JobHandle(Generic[Result, Typed]):
         """
         fields = {"parallel": parallel, "missing": missing, "priority": priority, "dry_run": dry_run}
         return self.client._perform(
-            _job_operations.backfill(self.client._level, self.id, (start, end), self.client.job, request_id=request_id, **fields)
+            _job_operations.backfill(self.id, (start, end), self.client.job, request_id=request_id, **fields)
         )
 
     def cancel(self, reason: str = "") -> str:
@@ -417,7 +398,7 @@ class JobHandle(Generic[Result, Typed]):
 
         With `cleanup`, a workflow still runs the steps that run always or on failure.
         """
-        return self.client._perform(_job_operations.terminate(self.client._level, self.id, reason, run_id, cleanup=cleanup))
+        return self.client._perform(_job_operations.terminate(self.id, reason, run_id, cleanup=cleanup))
 
     def suspend(self, reason: str = "") -> str:
         """Suspends the job. Running executions finish, but nothing else starts until the job is resumed."""
@@ -438,12 +419,10 @@ class JobHandle(Generic[Result, Typed]):
         """Runs the job now, regardless of its schedule.
 
         `payload` replaces the job's payload, and `params` are added to its params, for this run only. They may have 64 KiB in
-        total. The payload may be a result of `bind`. Raises `Conflict` if they are given and the cluster is below
-        feature level 8.
+        total. The payload may be a result of `bind`.
         """
         return self.client._perform(
             _job_operations.trigger(
-                self.client._level,
                 self.id,
                 reason,
                 payload=rebind(self._bound, payload),
@@ -466,9 +445,7 @@ class JobHandle(Generic[Result, Typed]):
         Calls with the same `request_id` start only one run. Raises `NotFound` if the job does not exist.
         """
         overrides = {"payload": rebind(self._bound, payload), "content_type": content_type, "params": params}
-        return self.client._perform(
-            _job_operations.start_run(self.client._level, self.id, reason, request_id=request_id, **overrides)
-        )
+        return self.client._perform(_job_operations.start_run(self.id, reason, request_id=request_id, **overrides))
 
     @_guesses.explain_keywords({})
     def retry(
@@ -487,29 +464,17 @@ class JobHandle(Generic[Result, Typed]):
         The new run keeps the checkpoints. With `from_start`, it keeps no checkpoints, signals or finished steps.
         """
         return self.client._perform(
-            _job_operations.retry(
-                self.client._level, self.id, reason, rerun, skip, from_start=from_start, include_failed=include_failed
-            )
+            _job_operations.retry(self.id, reason, rerun, skip, from_start=from_start, include_failed=include_failed)
         )
 
     def dismiss(self, reason: str = "") -> str:
-        """Marks the job's last FAILED or DEAD run as handled. Returns `DISMISSED`, or `NOT_DEAD` if there is no such run.
-
-        Below feature level 19, it finds only DEAD runs.
-        """
-        return self.client._perform(_job_operations.dismiss(self.client._level, self.id, reason))
+        """Marks the job's last FAILED or DEAD run as handled. Returns `DISMISSED`, or `NOT_DEAD` if there is no such run."""
+        return self.client._perform(_job_operations.dismiss(self.id, reason))
 
     def delete(self, reason: str = "") -> str:
         """Deletes the job and its history. Returns `DELETED`, `NOT_FOUND`, or `EXECUTING` if a run must end first."""
         return self.client._perform(_job_operations.delete_job(self.id, reason))
 
-    @overload
-    def update(
-        self, *, payload: Any = ..., expected_revision: int = 0, reason: str = "", **options: Unpack[JobOptions]
-    ) -> str: ...
-    @overload
-    def update(self, *, payload: Any = ..., revision: int, reason: str = "", **options: Unpack[JobOptions]) -> str: ...
-    @_aliases.keyword_aliases(revision="expected_revision")
     def update(
         self, *, payload: Any = NOT_GIVEN, expected_revision: int = 0, reason: str = "", **options: Unpack[JobOptions]
     ) -> str:
@@ -521,9 +486,7 @@ class JobHandle(Generic[Result, Typed]):
         """
         payload = rebind(self._bound, payload)
         return self.client._perform(
-            _job_operations.update(
-                self.client._level, self.id, reason, payload=payload, expected_revision=expected_revision, options=options
-            )
+            _job_operations.update(self.id, reason, payload=payload, expected_revision=expected_revision, options=options)
         )
 
 

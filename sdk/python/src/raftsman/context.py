@@ -139,11 +139,11 @@ class JobContext:
         return int(self._push.get("attempt", 1))
 
     @property
-    def retries_left(self) -> int | None:
-        """How many retries remain after this execution. With 0, a failure ends the run. `None` if the cluster is too old."""
+    def retries_left(self) -> int:
+        """How many retries remain after this execution. With 0, a failure ends the run."""
         if self._channel and self._channel.checkpoints and self._channel.checkpoints.is_at_most_once:
             return 0
-        return int(self._push["retries_left"]) if "retries_left" in self._push else None
+        return int(self._push.get("retries_left", 0))
 
     @property
     def planned_time(self) -> datetime | None:
@@ -333,7 +333,7 @@ class JobContext:
             signal, comment = ctx.receive_any(["approved", "rejected"], str, timeout="3 days")
 
         `returns` is one type, or a dictionary of types by signal. Every execution of the run gets the same outcome, and the
-        other signals stay unread. `name` defaults to the sorted signals, joined by `+`. It needs feature level 17.
+        other signals stay unread. `name` defaults to the sorted signals, joined by `+`.
         """
         checkpoints = self._checkpoints()
         return checkpoints.receive(checkpoints.choice(signals, name, timeout), returns)

@@ -22,10 +22,6 @@ class BinaryNotFound(Exception):
     """The `raftsman` executable was not found in RAFTSMAN_BINARY or PATH."""
 
 
-NoBinary = BinaryNotFound
-"""@private The released name of `BinaryNotFound`."""
-
-
 class DevCluster:
     """A context manager that runs a cluster of JobTrackers in one subprocess, with temporary data.
 

@@ -7,8 +7,6 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 _TOKEN_SECRET = re.compile(r"(rft_[^_\s]+_)[0-9A-Fa-f]{8,}")
-#: How a cluster without the metadata `required_roles` names them.
-_REQUIRED_ROLES = re.compile(r"requires a token that has the role (\w+(?:(?:, | or )\w+)*)")
 
 #: Hints that are appended to error messages, by reason. The messages of the other reasons already state the fix.
 _HINTS = {
@@ -142,9 +140,8 @@ def rejection(
     error = kind(message, reason=reason, fields=fields)
     error._field_reasons = {item.get("field", ""): item["reason"] for item in violations if item.get("reason")}
     if isinstance(error, NotAllowed):
-        sentence = _REQUIRED_ROLES.search(message)
-        roles = (metadata or {}).get("required_roles") or (sentence[1] if sentence else "")
-        error.required_roles = tuple(role for role in re.split(r", ?| or ", roles) if role)
+        roles = (metadata or {}).get("required_roles", "")
+        error.required_roles = tuple(role for role in roles.split(",") if role)
     return error
 
 
@@ -164,10 +161,3 @@ def batch_rejection(details: dict[str, Any]) -> Rejected:
     return rejection(
         reason, details.get("message", "rejected"), status=_STATUS.get(reason, 400), fields=fields, violations=violations
     )
-
-
-# Released names, which remain as undocumented aliases.
-NotDone = NotApplied
-Refused = Rejected
-refusal = rejection
-refusal_in_batch = batch_rejection

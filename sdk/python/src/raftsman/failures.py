@@ -22,6 +22,6 @@ class JobFailure:
     """Whether the run ends even if it has retries left, as after `Failed`."""
 
     @property
-    def retries_left(self) -> int | None:
-        """The retries that follow, which are 0 whenever this failure ends the run. None if an older cluster does not say."""
+    def retries_left(self) -> int:
+        """The retries that follow, which are 0 whenever this failure ends the run."""
         return 0 if self.permanent else self.job.retries_left

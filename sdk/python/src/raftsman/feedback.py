@@ -22,7 +22,6 @@ from ._encoding._time_format import parse_timestamp
 from ._runtime import _django
 from ._runtime._event_loop import JobLoop
 from ._runtime._worker_pool import WorkerPool
-from ._support import _aliases
 from ._support._signals import on_shutdown_signal
 from ._support._throttled_log import ThrottledLog
 from .errors import NotAllowed, RaftsmanError
@@ -65,7 +64,6 @@ class Feedback:
         return _serialization.read(self.result_bytes)
 
     @staticmethod
-    @_aliases.keyword_aliases(told="data")
     def of(data: dict[str, Any]) -> Feedback:
         """Parses a `Feedback` of the HTTP API."""
         return Feedback(
@@ -212,8 +210,7 @@ class Listener:
         """Sends a poll. Once a poll has succeeded, authorization errors are retried, because the token may be rotated."""
         while True:
             try:
-                # Older servers have only this route, which is an alias of /v1/poll-feedback.
-                request = long_poll("hear", body, has_connected=self._has_connected)
+                request = long_poll("poll-feedback", body, has_connected=self._has_connected)
                 request = request._replace(is_splittable=len(body["heard"]) + len(body["failed"]) > 1)
                 response: dict[str, Any] = self._transport.send(request, None, self._closed).value
                 self._has_connected = True

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal
 
-from ._api._levels import FeatureLevel
 from ._api._operation import Operation, delete, get, post
 from ._encoding._time_format import Duration, format_duration, parse_duration, parse_timestamp
 from ._support import _guesses
@@ -226,10 +225,10 @@ class GateStatus:
 
 
 class Gates:
-    """The gates of one node group; see `JobClient.gates`. Changes require the operator role and feature level 10."""
+    """The gates of one node group; see `JobClient.gates`. Changes require the operator role."""
 
     def __init__(self, client: JobClient, node_group: str) -> None:
-        self._perform, self._operations = client._perform, _Operations(client._level, node_group)
+        self._perform, self._operations = client._perform, _Operations(node_group)
 
     def list(self) -> builtins.list[GateStatus]:
         """Returns the gates, sorted by name."""
@@ -259,7 +258,7 @@ class Gates:
         return self._perform(self._operations.release(name, key))
 
     def reset(self, name: str, key: str = "") -> bool:
-        """Resets a key's breaker, and never lifts a halt. Returns false if it had not tripped. It needs feature level 19."""
+        """Resets a key's breaker, and never lifts a halt. Returns false if it had not tripped."""
         return self._perform(self._operations.reset(name, key))
 
     def delete(self, name: str) -> None:
@@ -271,7 +270,7 @@ class AsyncGates:
     """The awaitable version of `Gates`; see `AsyncJobClient.gates`."""
 
     def __init__(self, client: AsyncJobClient, node_group: str) -> None:
-        self._perform, self._operations = client._perform, _Operations(client.client._level, node_group)
+        self._perform, self._operations = client._perform, _Operations(node_group)
 
     async def list(self) -> builtins.list[GateStatus]:
         """See `Gates.list`."""
@@ -307,8 +306,8 @@ class AsyncGates:
 
 
 class _Operations:
-    def __init__(self, level: FeatureLevel, node_group: str) -> None:
-        self._level, self._path = level, ("groups", node_group, "gates")
+    def __init__(self, node_group: str) -> None:
+        self._path = ("groups", node_group, "gates")
 
     def list(self) -> Operation[builtins.list[GateStatus]]:
         response = yield get(*self._path)
@@ -322,9 +321,7 @@ class _Operations:
 
     def set(self, gate: Gate, expected_revision: int | None) -> Operation[bool]:
         body = {"limits": gate._limits(), "expected_revision": expected_revision}
-        if gate.breaker is not None:
-            yield from self._level.require_v0_1_3("breakers")
-        return (yield from self._change(gate.name, body=body))
+        return self._change(gate.name, body=body)
 
     def set_key(self, name: str, key: str, limits: KeyLimits | None) -> Operation[bool]:
         return self._change(name, "override", body={"key": key, "limits": limits and dataclasses.asdict(limits)})
@@ -333,15 +330,12 @@ class _Operations:
         return self._change(name, "release", body={"key": key})
 
     def reset(self, name: str, key: str) -> Operation[bool]:
-        yield from self._level.require_v0_1_3("breakers")
-        return (yield from self._change(name, "release", body={"key": key, "breaker": True}))
+        return self._change(name, "release", body={"key": key, "breaker": True})
 
     def delete(self, name: str) -> Operation[None]:
-        yield from self._level.require_gates()
         yield delete(*self._path, name)
 
     def _change(self, *parts: str, body: dict[str, Any]) -> Operation[bool]:
-        yield from self._level.require_gates()
         return bool((yield post(*self._path, *parts, body=body)).get("changed"))
 
 

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from ._api._levels import FeatureLevel
 from ._api._operation import Operation, Pages, get, post
 from ._encoding._time_format import parse_timestamp
 
@@ -103,7 +102,7 @@ class Group:
     def __init__(self, client: JobClient, name: str) -> None:
         self.name = name
         """The name of the node group."""
-        self._perform, self._operations = client._perform, _Operations(client._level, name)
+        self._perform, self._operations = client._perform, _Operations(name)
 
     def counts(self) -> GroupCounts:
         """Returns the numbers of runs, which are all 0 if the group has no jobs yet."""
@@ -122,7 +121,7 @@ class Group:
         return self._perform(self._operations.change("resume", {}))
 
     def cancel_waiting(self, reason: str = "") -> int:
-        """Cancels the one-shot jobs that have never started, and returns their number. It needs feature level 19.
+        """Cancels the one-shot jobs that have never started, and returns their number.
 
         Schedules, on-demand jobs, parked runs and steps stay, as do the jobs that are submitted after the call has begun.
         """
@@ -135,7 +134,7 @@ class AsyncGroup:
     def __init__(self, client: AsyncJobClient, name: str) -> None:
         self.name = name
         """The name of the node group."""
-        self._perform, self._operations = client._perform, _Operations(client.client._level, name)
+        self._perform, self._operations = client._perform, _Operations(name)
 
     async def counts(self) -> GroupCounts:
         """See `Group.counts`."""
@@ -164,10 +163,10 @@ def list_groups() -> Operation[list[GroupInfo]]:
 
 
 class _Operations:
-    def __init__(self, level: FeatureLevel, name: str) -> None:
+    def __init__(self, name: str) -> None:
         if not name:  # As a filter, it would match every group.
             raise ValueError(f"invalid node group {name!r}; use its name")
-        self._level, self._name = level, name
+        self._name = name
 
     def counts(self) -> Operation[GroupCounts]:
         return GroupCounts.of((yield get("jobs", "counts", node_group=self._name))["total"])
@@ -180,7 +179,6 @@ class _Operations:
         return bool((yield post("groups", self._name, action, body=body))["changed"])
 
     def cancel_waiting(self, reason: str) -> Operation[int]:
-        yield from self._level.require_v0_1_3("cancel_waiting")
         cancelled, token = 0, ""
         while True:
             response = yield post("groups", self._name, "cancel-waiting", body={"reason": reason, "page_token": token})

@@ -8,7 +8,6 @@ from typing import Any
 
 from ._encoding import _serialization
 from ._encoding._time_format import parse_duration, parse_timestamp
-from ._support import _aliases
 from .checkpoints import RunInfo
 from .gates import Gate, GateWait
 
@@ -37,7 +36,6 @@ class JobInfo:
     all: dict[str, Any] = field(repr=False)
 
     @staticmethod
-    @_aliases.keyword_aliases(told="data")
     def of(data: dict[str, Any]) -> JobInfo:
         """Parses a `StoredJob` of the HTTP API."""
         job, run = data["spec"], data.get("run", {})
@@ -161,7 +159,6 @@ class JobResult:
     attempts: int
 
     @staticmethod
-    @_aliases.keyword_aliases(told="data")
     def of(data: dict[str, Any]) -> JobResult:
         """Parses the response of `GET /v1/jobs/{job_id}/result`."""
         run = data.get("run", {})

@@ -455,8 +455,3 @@ def write_payload(value: Any, content_type: str | None = None) -> dict[str, Any]
     """Returns the API fields for a payload and its media type."""
     data, media_type = _serialization.write_payload(value)
     return {"content_type": content_type or media_type, **_serialization.encode_field("payload", data)}
-
-
-# Released names, which remain as undocumented aliases.
-named = resolve_kind
-spec = encode_options

@@ -80,7 +80,7 @@ class Schedules:
 
             job, created = client.schedules.put("digest", user_id, task_id="digest-7", cron="0 8 * * *")
 
-        It takes the arguments of `submit`, and requires `task_id` and either `cron` or `every`. It needs feature level 19.
+        It takes the arguments of `submit`, and requires `task_id` and either `cron` or `every`.
         Raises `Rejected` if an active job that is not a schedule has the task id.
         """
         result = self._client._perform(_put(self._client, kind, payload, options))
@@ -139,7 +139,6 @@ def _put(client: JobClient, kind: Kind | Steps, payload: Any, options: JobOption
     continuing: Any = {**job.options, "on_conflict": "CONTINUE"}  # The public type omits this value.
     job.options = continuing
     if not client._recorder:
-        yield from client._level.require_v0_1_3("schedules.put")
         yield from _active_schedule(resolved["node_group"], resolved["task_id"])  # The submit would replace a job of any type.
     return (yield from _submit.submit(client._submitter, job, None))
 

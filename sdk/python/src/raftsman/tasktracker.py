@@ -6,7 +6,7 @@ import contextlib
 import logging
 import os
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar
 
 from ._api._access import Access
 from ._encoding._time_format import Duration
@@ -17,7 +17,7 @@ from ._runtime._job_function import JobFunction, RetryOn
 from ._runtime._schedules import check_pruning
 from ._runtime._transactions import TRANSACTION_MODES, TransactionMode
 from ._runtime._worker import DEFAULT_LOG_FORMAT, Worker
-from ._support import _aliases, _guesses
+from ._support import _guesses
 from .middleware import Middleware, check_middleware
 from .options import Job, JobOptions, Kind, check_option_names, encode_options, merge_options, resolve_kind
 from .steps import Steps
@@ -32,29 +32,6 @@ H = TypeVar("H", bound=Hook)
 
 LOG_FORMAT = DEFAULT_LOG_FORMAT
 """@private The format that applies if the application has not configured logging."""
-
-
-class _Settings(TypedDict, total=False):
-    """The keyword arguments that the overloads of the constructor share."""
-
-    identity: str | None
-    results_dir: str | os.PathLike[str] | None
-    drain_timeout: float
-    access: Access | None
-    blocked_max: int | None
-    labels: Mapping[str, str] | None
-    pool: Literal["threads", "processes"]
-    max_jobs_per_child: int | None
-    max_memory_per_child: int | str | None
-    register_schedules: bool
-    middleware: Iterable[Middleware]
-    schedule_set: str | None
-    prune_after: Duration | None
-    retry_undecodable: bool
-    reject_missing_fields: bool
-    enforce_at_most_once: bool
-    checkpoints_in_transaction: TransactionMode
-    capture_print: bool
 
 
 class TaskTracker(Worker):
@@ -93,12 +70,6 @@ class TaskTracker(Worker):
     raises `TooManyBlockedJobs`.
     """
 
-    @overload
-    def __init__(self, node_group: str = "default", *, concurrency: int = 4, **settings: Unpack[_Settings]) -> None: ...
-    @overload
-    def __init__(self, node_group: str = "default", *, slots: int, **settings: Unpack[_Settings]) -> None: ...
-    @_aliases.keyword_aliases(slots="concurrency")
-    @_aliases.none_if_omitted("drain_timeout", "pool")
     @_guesses.explain_keywords(_guesses.WORKER)
     def __init__(
         self,
@@ -107,11 +78,11 @@ class TaskTracker(Worker):
         identity: str | None = None,
         concurrency: int | None = None,
         results_dir: str | os.PathLike[str] | None = None,
-        drain_timeout: float = 25.0,
+        drain_timeout: float | None = None,
         access: Access | None = None,
         blocked_max: int | None = None,
         labels: Mapping[str, str] | None = None,
-        pool: Literal["threads", "processes"] = "threads",
+        pool: Literal["threads", "processes"] | None = None,
         max_jobs_per_child: int | None = None,
         max_memory_per_child: int | str | None = None,
         register_schedules: bool = True,
@@ -158,15 +129,6 @@ class TaskTracker(Worker):
         self._failure_hooks: list[FailureHook] = []
         _unserved.add_tracker(self)
 
-    @property
-    def slots(self) -> int:
-        """@private The released name of `concurrency`."""
-        return self.concurrency
-
-    @slots.setter
-    def slots(self, concurrency: int) -> None:
-        self.concurrency = concurrency
-
     def job(
         self,
         kind: str | None = None,
@@ -199,8 +161,6 @@ class TaskTracker(Worker):
         if callable(kind):
             raise TypeError(f'invalid kind {kind!r}; use @tracker.job("kind"), with parentheses')
         check_option_names(defaults, JobOptions, "job")
-        if not defaults.get("may_spawn"):  # Even an empty value would require a newer feature level.
-            defaults.pop("may_spawn", None)
         if not defaults.get("gate"):
             defaults.pop("gate", None)
 

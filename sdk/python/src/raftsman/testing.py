@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
 
 from ._api import _submit
-from ._api._levels import V0_1_3_LEVEL
 from ._api._recording import RecordedJob, RecordingTransport
 from ._api._request import Request
 from ._api._transport import Transport
@@ -215,13 +214,10 @@ class _MemoryChannel(StepChannel):
     def read_inputs(self, step: str, page_token: str) -> tuple[list[Input], str]:  # noqa: ARG002
         return [item for item in self._inputs if step in ("", item.step)], ""
 
-    def _require_gate_support(self) -> None:
-        """There is no cluster that could be too old."""
-
     def _request(self, request: Request) -> Any:
         if request.target == "/v1/checkpoints/read":
             return {"checkpoints": list(self._memory.stored.values())}
         if request.target == "/v1/checkpoints/write":
             return self._memory.write(request.body or {})
         self._emitted.append(request.body or {})
-        return {"feature_level": V0_1_3_LEVEL}
+        return {}

@@ -88,9 +88,8 @@ def test_a_worker_reports_only_the_exceptions_of_its_application(tmp_path: Path,
         assert "error_origin" not in worker.run("k", "undecodable")
 
 
-def test_an_earlier_release_does_not_find_the_origin_in_a_stored_result(tmp_path: Path) -> None:
-    result = {"execution": "7", "error_origin": {"type": "OSError"}}
+def test_an_origin_that_was_stored_beside_its_result_is_loaded(tmp_path: Path) -> None:
+    record = {"result": {"execution": "7"}, "lines": [], "error_origin": {"type": "OSError"}}
+    (tmp_path / "7.json").write_text(json.dumps(record))
     with closing(FailStore(tmp_path)) as store:
-        store.save(result, [])
-        assert store.load()["7"]["result"] == result
-    assert json.loads((tmp_path / "7.json").read_text())["result"] == {"execution": "7"}
+        assert store.load()["7"]["result"] == {"execution": "7", "error_origin": {"type": "OSError"}}

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from jobtracker import Leader, Request, error_body, jobtracker
+from jobtracker import Leader, error_body, jobtracker
 from python_kit import Process, wait_until
 from raftsman import Access, Job, JobClient, JobContext, NotAllowed, TaskTracker, Worker
 from raftsman._runtime._fail_store import FailStore
@@ -126,27 +126,6 @@ def test_stored_results_follow_a_tracker_that_joins_or_leaves_a_worker(tmp_path:
             wait_until(lambda: not list(tmp_path.rglob("*.json")))
     assert [(result["execution"], result["resent"]) for result in leaders["b"].results] == [("7", True)]
     assert leaders["b"].polls[0]["identity"] == "earlier"
-
-
-def test_a_jobtracker_that_rejects_the_full_field_still_serves_all_groups() -> None:
-    leaders, rejected = {"a": Leader("60s"), "b": Leader("60s")}, threading.Event()
-
-    def respond(request: Request) -> Any:
-        if "full" in request.body:
-            rejected.set()
-            return 400, error_body("INVALID_ARGUMENT", full="is unknown")
-        return leaders[request.body["node_group"]].respond(request)
-
-    with jobtracker(respond) as server, Shop(["a", "b"], 1, access=Access(server.address)).open() as shop:
-        leaders["a"].push(1)
-        wait_until(lambda: shop.running)
-        leaders["b"].push(2)
-        wait_until(lambda: rejected.is_set() and ("2", "NO_SLOT") in leaders["b"].returned)
-        shop.permits.release(2)
-        wait_until(lambda: leaders["a"].results)
-        leaders["b"].push(3)
-        wait_until(lambda: leaders["b"].results)
-    assert all(leader.polls[-1]["leave"] for leader in leaders.values())
 
 
 def test_a_rejected_group_ends_the_whole_worker() -> None:

@@ -15,7 +15,7 @@ from raftsman import Access, Condition, Gate, JobClient, NotAllowed, NotFound, R
 from raftsman.dev import DevCluster
 from workers import TIMEOUT
 
-ACCEPTED = {"job_id": "42.0", "outcome": "ACCEPTED", "revision": 1, "feature_level": 99}
+ACCEPTED = {"job_id": "42.0", "outcome": "ACCEPTED", "revision": 1}
 
 
 def test_an_option_overrides_its_default_field_by_field() -> None:

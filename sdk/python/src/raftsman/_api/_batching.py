@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import math
 import threading
 import time
@@ -150,8 +149,6 @@ def _steps(queue: SubmitQueue, router: Router, submit: Submit) -> _Steps:
 
 
 def _send_batch(queue: SubmitQueue, router: Router, sender: Submit) -> _Steps:
-    if sender.request.required_level:
-        yield from _check_level(router, sender)
     retries = Retries(router, sender.request, sender.time_left(), maybe_done=sender.maybe_done)
     while sender.time_left() >= min(ATTEMPT_TIME_MIN, sender.timeout / 2):
         request = queue.begin_attempt(sender)
@@ -172,29 +169,3 @@ def _send_batch(queue: SubmitQueue, router: Router, sender: Submit) -> _Steps:
             while (seconds := end - time.monotonic()) > 0:
                 yield seconds
     raise sender.timeout_error()
-
-
-def _check_level(router: Router, sender: Submit) -> Generator[float | Send, Any, None]:
-    """Callers that checked the feature level before they queued would each send a request, and lose their order."""
-    assert sender.request.required_level
-    check = sender.request.required_level.check()
-    with contextlib.suppress(StopIteration):
-        request = next(check)
-        while True:
-            try:
-                response = yield from _read(request, Retries(router, request, sender.time_left()))
-            except RaftsmanError as error:
-                request = check.throw(error)
-            else:
-                request = check.send(response)
-
-
-def _read(request: Request, retries: Retries) -> _Steps:
-    while True:
-        try:
-            response: dict[str, Any] = yield Send(request, retries)
-        except (ConnectionSetupError, AttemptFailed) as error:
-            pauses = retries.pauses_after(error)
-        else:
-            return response
-        yield from pauses

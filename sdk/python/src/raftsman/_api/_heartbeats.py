@@ -30,5 +30,5 @@ class DownloadHeartbeats:
         try:
             self._on_response(self._transport.send(request, LONG_POLL_TIMEOUT))
         except RaftsmanError as error:
-            # The JobTracker may be older, or the session may have ended. The next poll reports any lasting problem.
+            # The session may have ended. The next poll reports any lasting problem.
             self._was_rejected = isinstance(error, Rejected)

@@ -18,9 +18,8 @@ from ..job_info import JobInfo, JobResult, LogLine, LogPage
 from ..options import JobOptions, encode_update, resolve_kind, write_payload
 from ..progress import Backfill, Child, Explanation, StepStatus
 from ..steps import StepRef, step_name, step_names
-from ._levels import UNSUPPORTED_REASONS, V0_1_3_LEVEL, FeatureLevel, level_error
 from ._operation import Operation, Pages, delete, get, post
-from ._request import ATTEMPT_TIMEOUT, Request
+from ._request import ATTEMPT_TIMEOUT
 
 T = TypeVar("T")
 
@@ -85,8 +84,7 @@ def logs(job_id: str) -> Pages[LogLine]:
     return Pages(["jobs", job_id, "logs"], "entries", LogLine.of, {"page_size": 1000})
 
 
-def logs_after(level: FeatureLevel, job_id: str, after: str | None) -> Operation[LogPage]:
-    yield from level.require_v0_1_3("logs(after=...)")
+def logs_after(job_id: str, after: str | None) -> Operation[LogPage]:
     while True:
         response = yield get("jobs", job_id, "logs", after=after or "start", page_size=1000)
         after = response["cursor"]
@@ -110,7 +108,7 @@ def explain(job_id: str, step: StepRef | None, run_id: str | None) -> Operation[
 
 
 def checkpoints(job_id: str, name: str | None, run_id: str | None) -> Operation[RunCheckpoints]:
-    return RunCheckpoints.of((yield from _checkpoint_call(get(*_run_path(job_id, run_id), "checkpoints", name=name))))
+    return RunCheckpoints.of((yield get(*_run_path(job_id, run_id), "checkpoints", name=name)))
 
 
 def signal(job_id: str, name: str, payload: Any, *, run_id: str | None, request_id: str | None) -> Operation[str]:
@@ -123,16 +121,7 @@ def signal_task(task_id: str, name: str, payload: Any, *, node_group: str, reque
 
 def _signal(target: list[str], name: str, payload: Any, request_id: str | None) -> Operation[str]:
     body = {"name": name, **_serialization.encode_field("payload", _serialization.write_result(payload))}
-    return str((yield from _checkpoint_call(post(*target, "signal", body=body, request_id=request_id)))["run_id"])
-
-
-def _checkpoint_call(request: Request) -> Operation[dict[str, Any]]:
-    try:
-        return (yield request)
-    except Rejected as error:
-        if error.reason in UNSUPPORTED_REASONS:
-            raise level_error("checkpoints and signals") from None
-        raise
+    return str((yield post(*target, "signal", body=body, request_id=request_id))["run_id"])
 
 
 def decide_approval(job_id: str, step: StepRef, run_id: str | None, action: str, reason: str) -> Operation[None]:
@@ -175,7 +164,6 @@ def _ambiguity(job_id: str, run_id: str, step: str, action: str) -> Operation[st
 
 
 def backfill(
-    level: FeatureLevel,
     job_id: str,
     times: tuple[datetime, datetime],
     handle_for: Callable[[str], T],
@@ -184,17 +172,15 @@ def backfill(
     **fields: Any,
 ) -> Operation[Backfill[T]]:
     body = {"from_time": format_timestamp(times[0]), "to_time": format_timestamp(times[1]), **fields}
-    yield from level.require_workflows()
     response = yield post("jobs", job_id, "backfill", body=body, request_id=request_id)
     job = handle_for(response["job_id"]) if response.get("job_id") else None
     count = response.get("planned_times", {}).get("count", 0)
     return Backfill(job, count, response.get("exists", False), response.get("already_succeeded", 0))
 
 
-def terminate(level: FeatureLevel, job_id: str, reason: str, run_id: str | None, *, cleanup: bool) -> Operation[str]:
+def terminate(job_id: str, reason: str, run_id: str | None, *, cleanup: bool) -> Operation[str]:
     body = _reason_field(reason)
     if cleanup:
-        yield from level.require_composition()
         body["cleanup"] = True
     run_id = run_id or (yield from info(job_id)).all.get("run", {}).get("run_id")
     if not run_id:
@@ -202,15 +188,13 @@ def terminate(level: FeatureLevel, job_id: str, reason: str, run_id: str | None,
     return str((yield post(*_run_path(job_id, run_id), "terminate", body=body))["outcome"])
 
 
-def trigger(
-    level: FeatureLevel, job_id: str, reason: str, *, payload: Any, content_type: str | None, params: dict[str, str] | None
-) -> Operation[str]:
-    fields = yield from _override_fields(level, job_id, payload, content_type, params)
+def trigger(job_id: str, reason: str, *, payload: Any, content_type: str | None, params: dict[str, str] | None) -> Operation[str]:
+    fields = yield from _override_fields(job_id, payload, content_type, params)
     return (yield from change(job_id, "trigger", reason, **fields))
 
 
-def start_run(level: FeatureLevel, job_id: str, reason: str, *, request_id: str | None, **overrides: Any) -> Operation[str]:
-    fields = yield from _override_fields(level, job_id, **overrides)
+def start_run(job_id: str, reason: str, *, request_id: str | None, **overrides: Any) -> Operation[str]:
+    fields = yield from _override_fields(job_id, **overrides)
     response = yield post("jobs", job_id, "trigger", body={**fields, **_reason_field(reason)}, request_id=request_id)
     if not response.get("run_id"):
         raise NotFound(f"job {job_id} does not exist", reason="JOB_NOT_FOUND")
@@ -218,17 +202,14 @@ def start_run(level: FeatureLevel, job_id: str, reason: str, *, request_id: str 
 
 
 def _override_fields(
-    level: FeatureLevel, job_id: str, payload: Any, content_type: str | None, params: dict[str, str] | None
+    job_id: str, payload: Any, content_type: str | None, params: dict[str, str] | None
 ) -> Operation[dict[str, Any]]:
     overrides: dict[str, Any] = {"content_type": content_type} if content_type else {}
     if payload is not NOT_GIVEN:
         overrides.update((yield from _new_payload(job_id, payload, content_type)))
     if params:
         overrides["params"] = params
-    if not overrides:
-        return {}
-    yield from level.require_overrides()
-    return {"overrides": overrides}
+    return {"overrides": overrides} if overrides else {}
 
 
 def _new_payload(job_id: str, payload: Any, content_type: str | None) -> Operation[dict[str, Any]]:
@@ -254,7 +235,6 @@ def _stored_spec(job_id: str) -> Operation[dict[str, Any]]:
 
 
 def retry(
-    level: FeatureLevel,
     job_id: str,
     reason: str,
     rerun: Sequence[StepRef],
@@ -265,32 +245,25 @@ def retry(
 ) -> Operation[str]:
     fields: dict[str, Any] = {}
     if include_failed:
-        yield from level.require_v0_1_3("include_failed")
         fields["include_failed"] = True
     if from_start:
-        yield from level.require_checkpoints()
         fields["from_start"] = True
     if rerun or skip:
-        yield from level.require_workflows()
         fields.update(rerun_steps=step_names(rerun), skip_steps=step_names(skip))
     return (yield from change(job_id, "retry", reason, **fields))
 
 
-def dismiss(level: FeatureLevel, job_id: str, reason: str) -> Operation[str]:
-    fields = {"include_failed": True} if (yield from level.has(V0_1_3_LEVEL)) else {}
-    return (yield from change(job_id, "dismiss", reason, **fields))
+def dismiss(job_id: str, reason: str) -> Operation[str]:
+    return change(job_id, "dismiss", reason, include_failed=True)
 
 
 def delete_job(job_id: str, reason: str) -> Operation[str]:
     return str((yield delete("jobs", job_id, **_reason_field(reason)))["outcome"])
 
 
-def update(
-    level: FeatureLevel, job_id: str, reason: str, *, payload: Any, expected_revision: int, options: JobOptions
-) -> Operation[str]:
+def update(job_id: str, reason: str, *, payload: Any, expected_revision: int, options: JobOptions) -> Operation[str]:
     fields = encode_update(options)
     payload_fields = {} if payload is NOT_GIVEN else (yield from _new_payload(job_id, payload, options.get("content_type")))
-    yield from level.require_for(fields)
     return (yield from change(job_id, "update", reason, job={**fields, **payload_fields}, expected_revision=expected_revision))
 
 

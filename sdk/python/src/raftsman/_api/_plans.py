@@ -8,7 +8,7 @@ from typing import Any
 
 logger = logging.getLogger("raftsman")
 
-#: A submit to this target only returns its plan. A cluster below `PLANS_LEVEL` may create the job instead.
+#: A submit to this target only returns its plan.
 DRY_RUN_TARGET = "/v1/jobs?dry_run=true"
 #: A loop of submits logs at most this many different warnings in each period of this many seconds.
 _WARNINGS_MAX, _PERIOD = 20, 60.0

@@ -5,10 +5,7 @@ from __future__ import annotations
 import enum
 import json
 import re
-from typing import TYPE_CHECKING, Any, Callable, NamedTuple
-
-if TYPE_CHECKING:
-    from ._levels import RequiredLevel
+from typing import Any, Callable, NamedTuple
 
 #: The time, in seconds, that an attempt may make no progress before the next JobTracker is tried.
 ATTEMPT_TIMEOUT = 5.0
@@ -38,8 +35,6 @@ class Request(NamedTuple):
     time_left: float | None = None
     #: The node group of a submit. Without a `request_id`, it may share a request with others.
     batch_group: str | None = None
-    #: The feature level that is checked before a submit is sent.
-    required_level: RequiredLevel | None = None
     #: Identifies the execution that sends a submit, if there is one.
     submitter: str | None = None
     #: Identifies the process of the TaskTracker that sends a poll, and is otherwise 0.

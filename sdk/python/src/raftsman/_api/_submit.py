@@ -16,7 +16,6 @@ from ..errors import Rejected, batch_rejection
 from ..middleware import Middleware
 from ..options import Job, JobOptions, encode_options, merge_options, resolve_kind, write_payload
 from ..steps import Steps
-from ._levels import GATE_FIELDS, FeatureLevel
 from ._operation import Operation, post, request_id_text
 from ._request import Request
 
@@ -25,6 +24,7 @@ if TYPE_CHECKING:
 
 #: The namespace of the task ids that are derived from request ids. Changing it would break retries across releases.
 _TASK_ID_NAMESPACE = uuid.UUID("7c1f0b0e-5a52-4c0b-9d0a-3f6a1d2e8b41")
+_REMOVABLE_FIELDS = ("gate", "debounce", "start_time", "end_time", "spread")
 
 
 class Submitter(NamedTuple):
@@ -32,24 +32,22 @@ class Submitter(NamedTuple):
 
     node_group: str
     middleware: Sequence[Middleware]
-    level: FeatureLevel
 
 
 def submit(submitter: Submitter, job: Job, request_id: str | None) -> Operation[dict[str, Any]]:
     """Submits one job, and returns the API's result."""
     job = _resolve_with_task_id(job, submitter.node_group, request_id, 0)
     if not submitter.middleware:
-        return (yield submit_request(submitter.level, encode_job(job), request_id))
+        return (yield submit_request(encode_job(job), request_id))
     with contextlib.ExitStack() as stack:
         _enter_middleware(stack, submitter.middleware, job)
-        return (yield submit_request(submitter.level, encode_job(job), request_id))
+        return (yield submit_request(encode_job(job), request_id))
 
 
-def submit_request(level: FeatureLevel, job: dict[str, Any], request_id: str | None) -> Request:
+def submit_request(job: dict[str, Any], request_id: str | None) -> Request:
     """Returns the request for an encoded job."""
-    group, required = str(job.get("node_group")), level.unconfirmed_for(job)
-    key = request_id_text(request_id)
-    request = Request("POST", "/v1/jobs", job, mutates=True, request_id=key, batch_group=group, required_level=required)
+    group, key = str(job.get("node_group")), request_id_text(request_id)
+    request = Request("POST", "/v1/jobs", job, mutates=True, request_id=key, batch_group=group)
     return _naming_execution(request)
 
 
@@ -83,7 +81,7 @@ def submit_many(submitter: Submitter, jobs: Sequence[Job], request_id: str | Non
             bodies = [body for _, _, body in pending]
             groups = ",".join(sorted({str(body.get("node_group")) for body in bodies}))
             request = _naming_execution(post("jobs", "batch", body={"jobs": bodies}, request_id=request_id))
-            response = yield request._replace(batch_group=groups, required_level=submitter.level.unconfirmed_for(*bodies))
+            response = yield request._replace(batch_group=groups)
             # The contexts end in the reverse order of their start, as context variables require.
             for (index, stack, _), result in reversed(list(zip(pending, response["results"]))):
                 try:
@@ -117,9 +115,9 @@ def encode_job(job: Job) -> dict[str, Any]:
     kind, _ = _kind_and_defaults(job.kind)
     if isinstance(task_id := job.options.get("task_id"), uuid.UUID):
         raise TypeError(f"invalid task_id {task_id!r}; a task id is a string, so pass task_id=str(...)")
-    # Only an update has something to remove, and an older JobTracker rejects these names even without a value.
+    # Only an update has something to remove.
     encoded = encode_options(job.options, job._given_kind)
-    fields = {name: value for name, value in encoded.items() if value is not None or name not in GATE_FIELDS}
+    fields = {name: value for name, value in encoded.items() if value is not None or name not in _REMOVABLE_FIELDS}
     if job.options.get("debounce") is not None and isinstance(job.options.get("task_id") or _GeneratedId(), _GeneratedId):
         text = "debounce merges the submits that have the same task id; pass task_id=..."
         raise Rejected(text, reason="INVALID_ARGUMENT", fields={"task_id": "is required with debounce"})

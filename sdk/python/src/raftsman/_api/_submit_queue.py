@@ -269,7 +269,7 @@ class SubmitQueue:
 def _lane_key(request: Request) -> Hashable:
     """The cluster rejects a whole request if one of its groups is full, and admits more from running jobs."""
     groups = request.batch_group, str((request.body or {}).get("submit_node_group"))
-    return groups, not request.request_id, not request.submitter, request.waits_while_busy, request.required_level
+    return groups, not request.request_id, not request.submitter, request.waits_while_busy
 
 
 def _order_keys(request: Request) -> Iterator[Hashable]:

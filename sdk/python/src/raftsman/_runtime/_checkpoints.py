@@ -21,7 +21,6 @@ import weakref
 from collections.abc import Awaitable, Iterable, Iterator, Mapping
 from typing import Any, Callable, NoReturn
 
-from .._api._levels import UNSUPPORTED_REASONS, UPGRADE_ADVICE, level_error
 from .._encoding import _serialization
 from .._encoding._time_format import Duration
 from .._support import _signal_choice
@@ -77,7 +76,6 @@ class Checkpoints:
         self._order = WaitOrder(_seconds(job._push.get("run_timeout")))
         self.transactions = Transactions(job._transaction_mode, functools.partial(job._job_log.add_line, "WARN"))
         #: Whether the cluster is known to compare concurrent waits.
-        self._has_concurrent_waits = False
         self._has_job_returned = False
         #: Whether the job's function has failed, and whether a stop has kept work from starting.
         self.has_job_failed = self.has_skipped_work = False
@@ -344,8 +342,6 @@ class Checkpoints:
             if problem := self.transactions.wait_problem():
                 self._end(Failed, problem)
             concurrency: dict[str, Any] = {}
-            if choice := next((wait for wait in waits if wait.signals[1:]), None):
-                self._require_concurrent_waits(choice.name)
             first, *others = [member for wait in waits for member in _signal_choice.members(wait, self._stored)]
             if others:
                 concurrency["concurrent_waits"] = [{"name": wait.name, **wait.operation} for wait in others]
@@ -358,14 +354,6 @@ class Checkpoints:
             if checkpoint := response.get("checkpoint"):
                 self._stored[checkpoint["name"]] = checkpoint
             self._order.record(waits, response)
-
-    def _require_concurrent_waits(self, name: str) -> None:
-        """An older cluster would park the run for one of the signals alone."""
-        if not self._has_concurrent_waits:
-            response = self._call("checkpoints/write", {"name": "", **_signal_choice.LEVEL_PROBE}, f"checkpoint {name!r}")
-            if not response.get("compared_waits"):
-                self._end(Failed, f"checkpoint {name!r}: receive_any needs feature level 17; {UPGRADE_ADVICE}")
-            self._has_concurrent_waits = True
 
     def _reject_wait(self, wait: Wait, once: str) -> NoReturn:
         action = f"wait for checkpoint {wait.name!r}" if wait.kind else "snooze"
@@ -437,30 +425,21 @@ class Checkpoints:
         if progress := self._job._progress:
             fields.update(progress_done=max(progress[0], 0), progress_total=max(progress[1], 0))
         response: dict[str, Any] = self._call("checkpoints/write", fields, subject)
-        if "concurrent_waits" in fields and not response.get("compared_waits"):
-            self._job._job_log.add_line("WARN", f"the cluster takes one wait at a time; {RACE_ADVICE}")
         if response.get("park"):
             self._end(Parked, f"the run is parked by {subject}")
         return response
 
     def _call(self, route: str, fields: dict[str, Any], subject: str) -> Any:
-        is_probe = _signal_choice.LEVEL_PROBE.items() <= fields.items()
         try:
             with self._job._open_channel() as channel:
                 is_finished_work = "result" in fields or "cursor" in fields
                 return channel.call_despite_stop(route, fields) if is_finished_work else channel.call(route, fields)
         except Rejected as error:
-            # An older server lacks the field.
-            if error.reason == "INVALID_ARGUMENT" and "concurrent_waits" in fields and not self._has_concurrent_waits:
-                return self._call(route, {key: value for key, value in fields.items() if key != "concurrent_waits"}, subject)
             if error.reason == "EXECUTION_UNKNOWN":
                 self._job._reason, self._job._stop_observed = self._job._reason or f"stopped: {error}", True
                 self._job._stop.set()
                 self._end(Stopped, f"{subject} was rejected: {error}")
-            if is_probe:
-                return {}
-            cause = level_error("checkpoints, waits and at most once") if error.reason in UNSUPPORTED_REASONS else error
-            self._end(Failed, f"{subject} was rejected: {cause}")
+            self._end(Failed, f"{subject} was rejected: {error}")
 
     def _signal(self, wait: Wait, checkpoint: dict[str, Any], returns: Any) -> tuple[str, Any]:
         signals = wait.signals or (wait.operation["receive"]["signal"],)

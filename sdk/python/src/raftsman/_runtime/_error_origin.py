@@ -38,16 +38,14 @@ def error_origin(error: BaseException, job_module: str) -> dict[str, Any] | None
 
 
 def limit_origin(result: dict[str, Any], bytes_max: int) -> dict[str, Any]:
-    """Returns a result whose origin fits the cluster's limit. A cluster without a limit rejects the field."""
+    """Returns a result whose origin fits the cluster's limit."""
     if "error_origin" not in result:
         return result
-    limited = {name: value for name, value in result.items() if name != "error_origin"}
-    if bytes_max:
-        limited["error_origin"] = {
-            name: value.encode("utf-8", "backslashreplace")[:bytes_max].decode("utf-8", "ignore") if name != "line" else value
-            for name, value in result["error_origin"].items()
-        }
-    return limited
+    origin = {
+        name: value.encode("utf-8", "backslashreplace")[:bytes_max].decode("utf-8", "ignore") if name != "line" else value
+        for name, value in result["error_origin"].items()
+    }
+    return {**result, "error_origin": origin}
 
 
 def group_members(error: BaseException) -> tuple[BaseException, ...]:

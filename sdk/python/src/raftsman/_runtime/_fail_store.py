@@ -47,7 +47,7 @@ class FailStore:
         for file in _result_files(self._directory):
             try:
                 record = stored[file.stem] = json.loads(file.read_text(encoding="utf-8"))
-                if "error_origin" in record:
+                if "error_origin" in record:  # Some stored files have it beside the result.
                     record["result"]["error_origin"] = record.pop("error_origin")
             except ValueError:
                 logger.warning("discarding incomplete result file %s; its job will run again", file)
@@ -56,9 +56,7 @@ class FailStore:
 
     def save(self, result: dict[str, Any], lines: list[dict[str, Any]]) -> None:
         """Stores a result together with its unacknowledged log lines."""
-        record: dict[str, Any] = {"result": dict(result), "lines": lines}
-        if "error_origin" in result:  # An earlier release would send it as part of the result, even to a cluster that rejects it.
-            record["error_origin"] = record["result"].pop("error_origin")
+        record = {"result": result, "lines": lines}
         try:
             _write_atomically(self._directory / f"{result['execution']}.json", json.dumps(record))
         except OSError as error:

@@ -2,7 +2,7 @@
 
 The payload is either the value of the first parameter, or a JSON object of arguments by name. `bind` marks the latter with its
 media type. Without that mark, a function that can be called with one payload gets it as a whole if it fits. For a function with
-a single parameter, `bind` therefore sends an ordinary payload, which workers of every release read.
+a single parameter, `bind` therefore sends an ordinary payload.
 """
 
 from __future__ import annotations

@@ -7,7 +7,6 @@ has an execution's last log lines in its result, so that such lines cannot hold 
 
 from __future__ import annotations
 
-import contextlib
 import heapq
 import logging
 import threading
@@ -34,6 +33,8 @@ _LOG_BATCH_DELAY = 0.1
 #: The API limits a request to 4 MiB. This leaves room for JSON escaping.
 _CALL_CHARS_MAX = 1 << 20
 _CALL_EXECUTIONS_MAX = 1_000
+#: The limit for each text of an error's origin, until a poll reports the cluster's.
+_ORIGIN_BYTES_MAX = 256
 #: The range, in seconds, of the exponential backoff of a postponed batch.
 _BACKOFF_MIN, _BACKOFF_MAX = 0.05, 1.0
 #: How long, in seconds, a result waits for log lines that cannot be delivered. The cluster drops lines after the result.
@@ -70,9 +71,7 @@ class Reporter:
         self._queued_at: dict[str, float] = {}
         #: Executions with a new result or return.
         self._unsent: list[str] = []
-        #: The cluster's limit for the origin of an error. Results that have one are held back until it is known.
-        self._origin_bytes_max: int | None = None
-        self._held: list[str] = []
+        self._origin_bytes_max = _ORIGIN_BYTES_MAX
         #: The cluster's limits for the log lines in a result, and for a progress message.
         self._result_lines_bytes_max = self._message_bytes_max = 0
         #: A heap of the batches that have failed, and their executions. Only the reporter's thread uses them.
@@ -82,7 +81,6 @@ class Reporter:
         self._log_buffers: dict[str, JobLogBuffer] = {}
         self._dirty: set[str] = set()
         self._last_rejection = ""
-        self._wants_dispatch = False
         self._throttled_log, self._throttled_lines_log = ThrottledLog(), ThrottledLog()
         self._closed = threading.Event()
 
@@ -104,27 +102,19 @@ class Reporter:
         with self._changed:
             self.unacknowledged[execution] = result
             self._queued_at[execution] = time.monotonic()
-            (self._held if "error_origin" in result and self._origin_bytes_max is None else self._unsent).append(execution)
+            self._unsent.append(execution)
             self._changed.notify_all()
 
     def set_limits(self, limits: dict[str, Any]) -> None:
-        """Takes the limits of the latest poll, which are 0 for what the cluster rejects. The caller must hold `changed`."""
-        self._origin_bytes_max = limits.get("error_origin_bytes_max", 0)
+        """Takes the limits of the latest poll. The caller must hold `changed`."""
+        self._origin_bytes_max = limits.get("error_origin_bytes_max", _ORIGIN_BYTES_MAX)
         self._result_lines_bytes_max = limits.get("result_lines_bytes_max", 0)
         self._message_bytes_max = limits.get("progress_message_bytes_max", 0)
-        if self._held:
-            self._unsent, self._held = [*self._unsent, *self._held], []
-            self._changed.notify_all()
 
     def queue_return(self, execution: str, reason: str) -> None:
         """Queues an execution to be returned, so that its run becomes ready again. The caller must hold `changed`."""
         self.returning[execution] = reason
         self._unsent.append(execution)
-        self._changed.notify_all()
-
-    def request_dispatch(self) -> None:
-        """Queues an empty return, after which the cluster dispatches to the group again. The caller must hold `changed`."""
-        self._wants_dispatch = True
         self._changed.notify_all()
 
     def oldest_result_age(self) -> float:
@@ -154,7 +144,7 @@ class Reporter:
 
     def _is_urgent(self) -> bool:
         """Whether there is work that must not wait for the log batching delay."""
-        return bool(self._unsent or self._wants_dispatch or self._closed.is_set())
+        return bool(self._unsent or self._closed.is_set())
 
     def _flush(self) -> None:
         """Sends what is new, and then at most one postponed batch."""
@@ -165,11 +155,7 @@ class Reporter:
                 self._changed.wait_for(self._is_urgent, _LOG_BATCH_DELAY)
             executions = [item for item in dict.fromkeys([*self._unsent, *self._dirty]) if item not in self._postponed]
             self._unsent, self._dirty = [], set()
-            wants_dispatch, self._wants_dispatch = self._wants_dispatch, False
         self._deliver(_Batch(0.0, executions))
-        if wants_dispatch:
-            with contextlib.suppress(Undelivered, Rejected):  # The next submit or result also causes a dispatch.
-                self._send("return", executions=[], reason="NO_SLOT")
         if retry_at is not None and time.monotonic() >= retry_at and not self._closed.is_set():
             batch = heapq.heappop(self._retries)
             self._postponed.difference_update(batch.executions)
@@ -267,7 +253,7 @@ class Reporter:
             self._changed.notify_all()
 
     def _complete(self, results: list[dict[str, Any]]) -> None:
-        results = [limit_origin(result, self._origin_bytes_max or 0) for result in results]
+        results = [limit_origin(result, self._origin_bytes_max) for result in results]
         response = self._send("complete", results=results)
         if response is None and any("lines" in result for result in results):  # The lines may be what was rejected.
             self._deliver(_Batch(0.0, [result["execution"] for result in results], _BACKOFF_MIN))

@@ -48,7 +48,7 @@ class Samples:
         return list(itertools.islice(samples, self._per_poll_max))
 
     def apply_response(self, response: dict[str, Any]) -> None:
-        """Drops the acknowledged samples, and notes whether the cluster accepts any."""
+        """Drops the acknowledged samples, and notes how many a poll may carry."""
         self._per_poll_max = response.get("limits", {}).get("samples_per_poll_max", 0)
         while self._waiting and self._waiting[0]["number"] <= response.get("samples_acknowledged", 0):
             self._waiting.popleft()

@@ -11,14 +11,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
 from .._api import _submit
-from .._api._levels import PLANS_LEVEL, URL_JOBS_LEVEL, FeatureLevel, read_level, uses_v0_1_3_fields
 from .._api._operation import get, perform
 from .._api._plans import DRY_RUN_TARGET, warnings_of
 from .._api._request import Request, Sender
 from .._api._transport import RequestAborted, Transport, path
-from .._encoding._serialization import decode_field
 from .._encoding._stored_payloads import keep_stored_payloads
-from .._encoding._time_format import Duration, format_duration, parse_duration, parse_timestamp
+from .._encoding._time_format import Duration, format_duration, parse_duration
 from .._support._ids import new_id
 from .._support._throttled_log import ThrottledLog
 from ..errors import Conflict, NotAllowed, NotApplied, NotFound, OutcomeUnknown, RaftsmanError, Rejected
@@ -36,14 +34,7 @@ REQUEST_TIMEOUT = 15.0
 _RETRY_DELAY = 1.0
 #: The longest time, in seconds, between two declarations.
 _RENEW_AFTER_MAX = 30.0
-#: How a cluster without the reason NO_OCCURRENCE says that a schedule has no occurrence left, by field.
-_ENDED_TEXTS = {"end_time": "leaves no occurrence", "start_time": "leaves no occurrence", "expression": "never fires after"}
 _FINISHED = "its job has finished"
-#: The fields of a step that say what runs and that the cluster stores as given. It rewrites others, such as retries and gates.
-_STEP_FIELDS = (
-    *("kind", "node_group", "params", "payload_from", "approval", "optional", "signal"),
-    *("items_from", "each_item", "shards", "auto_shards", "broadcast"),
-)
 #: The API's units of time, with their lengths in milliseconds.
 _UNITS = {
     "ms|millis|milliseconds": 1,
@@ -68,7 +59,7 @@ class ScheduleRegistration(Middleware):
     def __init__(self, tracker: TaskTracker, transport: Transport, session: Session) -> None:
         self._tracker, self._transport, self._session = tracker, transport, session
         self._schedules = tracker._schedules_with_defaults()
-        self._submitter = _submit.Submitter(tracker.node_group, (*tracker._middleware, self), FeatureLevel())
+        self._submitter = _submit.Submitter(tracker.node_group, (*tracker._middleware, self))
         #: The node group and task id of each schedule that has not ended, by name.
         self._tasks: dict[str, dict[str, str]] = {}
         #: The name of the schedule that is being submitted, and those that the cluster has pruned.
@@ -88,8 +79,6 @@ class ScheduleRegistration(Middleware):
     def around_submit(self, job: Job) -> Iterator[None]:
         """Compares the job with the stored one, so that neither another encoding nor a restart runs it again."""
         task = self._tasks[self._current] = {"node_group": job.options["node_group"], "task_id": job.options["task_id"]}
-        if uses_v0_1_3_fields(encoded := _submit.encode_job(job)):
-            perform(self._submitter.level.require_for(encoded), self._send)
         if stored := self._read(task):
             if job_set := stored.get("job_set"):
                 text = "schedule %r is also in the files of job set %r, and each overwrites the other; define it in one place"
@@ -98,7 +87,7 @@ class ScheduleRegistration(Middleware):
                 keep_stored_payloads(job, stored["spec"])
             if self._current not in self._pruned and self._would_repeat(_submit.encode_job(job), stored):
                 raise _ScheduleFinished
-            if "repeat" in _submit.encode_job(job) and perform(read_level(), self._send) >= URL_JOBS_LEVEL:
+            if "repeat" in _submit.encode_job(job):
                 # A changed schedule keeps its next time and its count. The public type omits this value.
                 cast("dict[str, Any]", job.options)["on_conflict"] = "CONTINUE"
         yield
@@ -110,8 +99,6 @@ class ScheduleRegistration(Middleware):
         # Only the declared params count, because middleware can add one that differs in every submit.
         declared = self._schedules[self._current].options.get("params") or {}
         params, stored_params = job.get("params", {}), stored["spec"].get("params", {})
-        if perform(read_level(), self._send) < PLANS_LEVEL:
-            return all(params.get(name) == stored_params.get(name) for name in declared) and _has_finished(job, stored)
         compared = {name: value for name, value in stored_params.items() if name in params}
         compared.update((name, value) for name, value in params.items() if name in declared)
         response = self._send(Request("POST", DRY_RUN_TARGET, {**job, "params": compared}))
@@ -193,8 +180,7 @@ class ScheduleRegistration(Middleware):
             try:
                 response = self._send(Request("POST", path("job-sets", schedule_set, "declare"), body))
             except RaftsmanError as error:
-                cause = "the cluster is too old; upgrade it" if error.reason == "PATH_UNKNOWN" else error
-                throttled_log.warn("cannot declare the schedules of set %r for pruning, retrying: %s", schedule_set, cause)
+                throttled_log.warn("cannot declare the schedules of set %r for pruning, retrying: %s", schedule_set, error)
                 self._sleep(min(backoff, renew_after))
                 backoff = min(2 * backoff, _RENEW_AFTER_MAX)
                 continue
@@ -228,53 +214,7 @@ def check_pruning(schedule_set: str | None, prune_after: Duration | None) -> Non
 
 
 def _has_no_occurrence(error: Rejected) -> bool:
-    def has_ended(field: str) -> bool:
-        reason, text = error._field_reasons.get(field), _ENDED_TEXTS.get(field.rpartition(".")[2])
-        return reason == "NO_OCCURRENCE" if reason else text is not None and text in error.fields[field]
-
-    return bool(error.fields) and all(map(has_ended, error.fields))
-
-
-def _has_finished(job: dict[str, Any], stored: dict[str, Any]) -> bool:
-    """Whether `stored` is this schedule after its last occurrence, on a cluster that has no dry runs."""
-    spec = stored["spec"]
-    repeat, stored_repeat = job.get("repeat", {}), spec.get("repeat", {})
-    ended_at, end_time = parse_timestamp(stored.get("end_time")), parse_timestamp(job.get("end_time"))
-    if not ended_at or not repeat or not stored_repeat:
-        return False
-    count, interval_ms = int(repeat.get("count") or 0), milliseconds(repeat["interval"])
-    # The counts cover only the retained runs, so the number of the last run is considered too.
-    counts = {state: int(number) for state, number in stored.get("counts", {}).items()}
-    runs = int(stored["run"]["run_id"].partition("/")[2]) + 1 if "run" in stored else 0
-    occurrences = max(sum(counts.values()), runs + counts.get("skipped", 0))
-    has_reached_count = 0 < count == int(stored_repeat.get("count", 0)) <= occurrences
-    has_reached_end = (
-        end_time is not None
-        and end_time == parse_timestamp(spec.get("end_time"))
-        and 1000 * (end_time - ended_at).total_seconds() <= interval_ms
-    )
-    return (
-        (has_reached_count or has_reached_end)
-        and interval_ms == milliseconds(stored_repeat["interval"])
-        and parse_timestamp(repeat.get("first_time")) in (None, parse_timestamp(stored_repeat.get("first_time")))
-        and (job["kind"], decode_field(job, "payload")) == (spec["kind"], decode_field(spec, "payload"))
-        and _work_of_steps(job) == _work_of_steps(spec)
-    )
-
-
-def _work_of_steps(parent: dict[str, Any]) -> dict[str, Any]:
-    """Returns what the steps of a job or step run, in a form that is the same before and after the cluster has stored them."""
-    return {
-        step["name"]: (
-            [step.get(field) or None for field in _STEP_FIELDS],
-            decode_field(step, "payload"),
-            set(step.get("after", [])),
-            next((when for when in ("FAILURE", "ALWAYS") if str(step.get("when")).upper().endswith(when)), None),
-            {field: value for field, value in step.get("only_if", {}).items() if value or field.endswith("equals")},
-            _work_of_steps(step),
-        )
-        for step in parent.get("steps", [])
-    }
+    return bool(error.fields) and all(error._field_reasons.get(field) == "NO_OCCURRENCE" for field in error.fields)
 
 
 def milliseconds(duration: str) -> int:

@@ -20,7 +20,7 @@ from .._api._heartbeats import DownloadHeartbeats
 from .._api._transport import RequestAborted, Response, Transport, long_poll
 from .._encoding._time_format import parse_duration
 from .._support._throttled_log import ThrottledLog
-from ..errors import Conflict, NotAllowed, RaftsmanError, Rejected, TooManyBlockedJobs
+from ..errors import Conflict, NotAllowed, RaftsmanError, TooManyBlockedJobs
 from ._event_loop import JobLoop
 from ._execution import GRACE_DEFAULT, GRACES_UNTIL_DEAD, Execution, StopCause
 from ._fail_store import FailStore
@@ -48,10 +48,6 @@ _ENDED_MAX = 16_384
 _GRACES_UNTIL_FREE = 2
 #: A new leader does not watch earlier timeouts, so the run is also failed from here. Normally it is already DEAD by then.
 _GRACES_UNTIL_FAILED = 4
-#: How long, in seconds, polls omit `full` after an older JobTracker has rejected it.
-_FULL_RETRY_DELAY = 60.0
-#: How long, in seconds, the cluster has to fill a raised capacity by itself. See `_request_dispatch_if_due`.
-_DISPATCH_WAIT = 0.05
 
 
 class Resources(NamedTuple):
@@ -97,9 +93,6 @@ class Session:
         self._polls: dict[int, threading.Event] = {}
         #: The number and the content of the newest poll.
         self._poll_number, self._sent_offer, self._sent_draining = 0, concurrency, False
-        self._omits_full_until = 0.0
-        #: When to ask for a dispatch, and whether the capacity was raised since the last poll that returned no jobs.
-        self._dispatch_at, self._has_raised_capacity = float("inf"), False
         self._reporter = Reporter(transport, self._identity_fields, fail_store, self._changed)
         self._fail_store, self._samples = fail_store, Samples(self._gauges)
         self._running: dict[str, Execution] = {}
@@ -244,8 +237,6 @@ class Session:
             # A poll that is still in flight would open a new session after this one has left.
             leave = draining and not running and not unacknowledged and not self._polls
             offer = self._group.offer if self._group else self._usable_slots()
-            if offer > max(self._sent_offer, 1):
-                self._dispatch_at, self._has_raised_capacity = time.monotonic() + _DISPATCH_WAIT, True
             self._sent_offer = offer
             number = self._poll_number = self._poll_number + 1
             abort.clear()
@@ -253,12 +244,10 @@ class Session:
             samples = self._samples.for_poll(is_last=leave)
         kinds = [] if None in self._functions else sorted(kind for kind in self._functions if kind)
         body = {**self._identity_fields, "poll_number": number, "kinds": kinds, "capacity": offer or 1, "running": running}
-        body.update(owed=unacknowledged, draining=draining, leave=leave)
-        if self._labels:  # An older JobTracker rejects the field.
-            body["labels"] = self._labels
+        body.update(owed=unacknowledged, draining=draining, leave=leave, labels=self._labels)
         if samples:
             body["samples"] = samples
-        if (self._group or self._processes) and not offer and time.monotonic() >= self._omits_full_until:
+        if (self._group or self._processes) and not offer:
             body["full"] = True
         return body
 
@@ -296,11 +285,6 @@ class Session:
                 if not self.connected.is_set():
                     raise
                 self._throttled_log.warn("poll rejected, retrying: %s", error)
-            except Rejected:
-                if not body.pop("full", False):
-                    raise
-                self._omits_full_until = time.monotonic() + _FULL_RETRY_DELAY
-                continue
             if abort.wait(_SHORT_GRACE):
                 raise RequestAborted
 
@@ -325,8 +309,6 @@ class Session:
             self._samples.apply_response(response)
         if self._processes:
             self._processes.stalled_after = self._lease
-        if self._has_raised_capacity and is_newest and not response.get("jobs"):
-            self._dispatch_at, self._has_raised_capacity = 0.0, False  # The first request may have overtaken its poll.
         if is_newest:
             self._is_drained_by_operator = bool(response.get("drain", {}).get("draining"))
         # A newer poll has told the cluster that these jobs have not arrived. It delivers them again or takes them back.
@@ -449,7 +431,6 @@ class Session:
                 if self._slots and self._group:
                     self._slots.resize(self._usable_slots())
                     self._slots.expire(self._group, now)
-                self._request_dispatch_if_due(now)
             for execution in running:
                 if now >= self._lease_until:
                     execution.stop(StopCause.CUT_OFF, "", min(self._grace, _SHORT_GRACE))
@@ -467,13 +448,6 @@ class Session:
                     "shutting down without notifying the cluster; no JobTracker responded in time, so results may be unreported"
                 )
                 return
-
-    def _request_dispatch_if_due(self, now: float) -> None:
-        """An older JobTracker does not dispatch when a poll raises the capacity, so ready runs would wait for the next result."""
-        if now >= self._dispatch_at:
-            self._dispatch_at = float("inf")
-            if len(self._running) < self._sent_offer and not self._draining:
-                self._reporter.request_dispatch()
 
     def _replace_blocked(self, running: list[Execution], now: float) -> None:
         """Frees the slots of jobs that ignore their timeout, and fails the session if there are too many."""

@@ -8,23 +8,6 @@ import threading
 import time
 from typing import Any
 
-from .._api._levels import (
-    CHECKPOINTS_LEVEL,
-    COMPOSITION_LEVEL,
-    GATES_LEVEL,
-    HEALTH_LEVEL,
-    URL_JOBS_LEVEL,
-    V0_1_3_LEVEL,
-    calls_url,
-    declares_breaker,
-    level_error,
-    read_level,
-    uses_checkpoint_fields,
-    uses_composition_fields,
-    uses_gate_fields,
-    uses_health_fields,
-)
-from .._api._operation import perform
 from .._api._request import Request, Sender
 from .._api._routing import Undelivered
 from .._api._transport import RequestAborted, Transport
@@ -107,8 +90,6 @@ class StepChannel:
                 raise self.failure
             try:
                 while self._unsent:
-                    if uses_gate_fields(self._unsent[0]):
-                        self._require_gate_support()
                     self._emit(self._unsent[0])
                     self._unsent.popleft()
             except (RaftsmanError, RequestAborted) as error:
@@ -127,32 +108,11 @@ class StepChannel:
 
     def _emit(self, fields: dict[str, Any]) -> None:
         try:
-            response = self.call("emit", fields)
+            self.call("emit", fields)
         except Undelivered:
             items, half = fields["items"], len(fields["items"]) // 2
             self._emit({"first": fields["first"], "items": items[:half]})
             self._emit({"first": fields["first"] + half, "items": items[half:]})
-            return
-        # An older leader ignores these options. Failing the execution discards the steps.
-        if uses_composition_fields(fields) and response.get("feature_level", 0) < COMPOSITION_LEVEL:
-            raise level_error("steps with only_if, optional or secrets")
-        if uses_health_fields(fields) and response.get("feature_level", 0) < HEALTH_LEVEL:
-            raise level_error("steps with approvers")
-        if uses_checkpoint_fields(fields) and response.get("feature_level", 0) < CHECKPOINTS_LEVEL:
-            raise level_error("steps with signal or at_most_once")
-        if calls_url(fields) and response.get("feature_level", 0) < URL_JOBS_LEVEL:
-            raise level_error("steps that call a URL")
-        if declares_breaker(fields) and response.get("feature_level", 0) < V0_1_3_LEVEL:
-            raise level_error("steps whose gate has a breaker")
-
-    def _require_gate_support(self) -> None:
-        try:
-            level = perform(read_level(), self._request)
-        except NotAllowed:
-            # A TaskTracker's token may not read the level. The JobTracker still rejects a gate that it does not support.
-            return
-        if level < GATES_LEVEL:
-            raise level_error("steps with gates")
 
     def call(self, route: str, fields: dict[str, Any]) -> Any:
         """Raises `Undelivered` if several items are too large for a proxy. A rejected token is no fault of the job."""

@@ -14,7 +14,6 @@ from .._runtime._checkpoints import NAMES_MAX
 from .._runtime._schedules import milliseconds
 from ..checkpoints import ParkedWait
 from ..errors import Conflict
-from ._signal_choice import LEVEL_PROBE
 
 #: The cluster's limits for one run.
 _BYTES_MAX, _WAIT_MAX = 4 << 20, timedelta(days=366)
@@ -40,8 +39,6 @@ class MemoryCheckpoints:
         with self._lock:
             if "at_most_once" in request:
                 self.is_at_most_once = True
-            elif LEVEL_PROBE.items() <= request.items():
-                pass
             elif "result" in request:
                 self._store(name, "RESULT", _serialization.decode_field(request["result"], "value"))
             elif cursor := request.get("cursor"):

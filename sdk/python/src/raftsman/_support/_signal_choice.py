@@ -12,9 +12,6 @@ from typing import Any
 from .._encoding._time_format import Duration
 from ._open_calls import Wait
 
-#: A cluster that compares waits ignores this request. An older one rejects it, because no wait may last 367 days.
-LEVEL_PROBE = {"snooze": "31708800s", "keep_running": True}
-
 Stored = Mapping[str, dict[str, Any]]
 
 

@@ -21,9 +21,7 @@ HEAD_START = 0.05
 _IDLE_TIME = 5.0
 #: How often, in seconds, waits that must not park the run yet are sent again.
 _POLL_INTERVAL = 1.0
-RACE_ADVICE = (
-    "waits race only if they begin together on an upgraded cluster; otherwise use receive with a timeout, or receive_any"
-)
+RACE_ADVICE = "waits race only if they begin together; otherwise use receive with a timeout, or receive_any"
 IDLE_WARNING = "the run parks for its remaining waits; if they have lost a race, cancel them, or do the later work in once"
 
 

@@ -44,11 +44,10 @@ def install(
     Args:
         publish_signals: Sends `before_task_publish` and `after_task_publish` for each occurrence of a synced schedule, in the
             worker and before its task starts.
-        hide_arguments: Sends each task as a secret payload, which only its worker receives. It needs feature level 19.
+        hide_arguments: Sends each task as a secret payload, which only its worker receives.
         large_messages: Stores a body above 1 MiB in the result backend, which must be Redis, `django-db` or `file://`.
         capture_logs: Copies a task's records from all loggers to its job log. These lines are never hidden.
         fail_on_throws: Ends a task that raises an exception from `throws` as FAILED and dismissed, instead of SUCCEEDED.
-            It takes effect from feature level 19.
         gates: Keeps workers from prefetching, as a registered task with `raftsman_gate` does. Set it if only calls have gates.
     """
     add_options(app, Options(publish_signals, hide_arguments, large_messages, capture_logs, fail_on_throws, gates))

@@ -16,8 +16,7 @@ from celery.exceptions import ImproperlyConfigured
 from kombu.exceptions import OperationalError
 
 from .._api._access import Access
-from .._api._levels import FeatureLevel
-from .._api._operation import get, perform
+from .._api._operation import get
 from .._api._request import Request
 from .._api._submit import submitter_header
 from .._api._transport import Transport
@@ -61,7 +60,6 @@ class Cluster:
         if not self.prefix.isprintable() or len(self.prefix.encode()) > NAME_BYTES_MAX // 2:
             raise invalid_url(f"the prefix must be printable text of fewer than {NAME_BYTES_MAX // 2} bytes")
         self._priority_sign = _PRIORITY_SIGNS[options["priorities"].lower()]
-        self._level = FeatureLevel()
         self.access = Access(match["addresses"], **{name: options.get(name) for name in _ACCESS_OPTIONS})
         try:
             self.transport = Transport(self.access)
@@ -81,11 +79,6 @@ class Cluster:
         if claim := current_claim():
             request = request._replace(submitter=submitter_header(claim))
         return self.transport.fetch(request, current_caller.get().timeout(self.timeout))
-
-    def require_level(self, job: dict[str, Any]) -> None:
-        """Raises `Conflict` if the cluster might ignore the job's gate or reveal its payload."""
-        if "gate" in job or "secret_payload" in job:
-            perform(self._level.require_for(job), self.call)
 
     def submit(self, job: dict[str, Any]) -> dict[str, Any]:
         """Submits a job under a new idempotency key."""

@@ -13,7 +13,7 @@ NO_EXCEPTION = "raftsman.JobFailed"
 _PATH_BY_ACTION = {"EXECUTE_FAILED": "raftsman.Failed", "EXECUTE_LATER": "raftsman.Later"}
 _LABEL = "\nException class: "
 _LAST_LINE = re.compile(rf"{_LABEL}(\S+)\Z")
-#: Older workers name the class only in the summary, `package.Class: message`. A SyntaxError has indented lines first.
+#: Some stored errors name the class only in the summary, `package.Class: message`. A SyntaxError has indented lines first.
 _SUMMARY = re.compile(r"(?: .*\n)*([\w.]+)(?::|\n)")
 _TRACEBACK = re.compile(r"Traceback \(most recent call last\):|\[\.\.\. \d+ bytes cut \.\.\.\]")
 

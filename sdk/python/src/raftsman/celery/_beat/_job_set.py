@@ -47,8 +47,6 @@ def sync(
             changes.append(Change(SKIPPED, name, str(error)))
         except ValueError as error:
             changes.append(Change(INVALID, name, str(error)))
-    for job in jobs.values():
-        cluster.require_level(job)
     wanted = [_task(job) for job in jobs.values()]
     members = _members(app, cluster)
     obsolete = [member["task"] for member in members if member["task"] not in wanted]

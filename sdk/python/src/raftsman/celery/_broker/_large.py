@@ -1,6 +1,6 @@
 """Sends a reference instead of an oversized body, and resolves it in the worker.
 
-The job has a content type that no application accepts, so a worker of an earlier release fails it without running the task.
+The job has a content type that no application accepts, so a reference is never run as if it were the body.
 """
 
 from __future__ import annotations

@@ -57,7 +57,6 @@ def publish(cluster: Cluster, queue: str, message: Message) -> None:
 
 def submit(cluster: Cluster, job: dict[str, Any], celery_id: object, on_commit: OnCommit | None = None) -> None:
     """Returns once the job is committed, or is in the outbox of its group. `on_commit` gets the job's id."""
-    cluster.require_level(job)
     celery_id = str(celery_id or new_id())
     finish = functools.partial(_finish_submit, cluster, job, celery_id, on_commit)
     if keys := current_caller.get().idempotency_keys:

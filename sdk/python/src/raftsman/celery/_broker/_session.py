@@ -162,7 +162,6 @@ class QueueSession(Session):
         self.cluster, self.node_group, self.threads = cluster, identity_fields["node_group"], WorkerPool("raftsman-celery")
         self._capacity, self._on_delivery = capacity, on_delivery
         self.has_ended, self.is_cancelled = threading.Event(), False
-        self.accepts_dismissed_results = False
         self._dismissals: list[threading.Thread] = []
         super().__init__(
             cluster.transport,
@@ -217,10 +216,6 @@ class QueueSession(Session):
             self.cluster.transport.send(request, None, self._closed)
         except (RaftsmanError, RequestAborted) as error:
             logger.warning("cannot dismiss run %s, although %s: %r", run_id, _LATE_SUCCESS, error)
-
-    def _apply_limits(self, limits: dict[str, Any]) -> None:
-        super()._apply_limits(limits)
-        self.accepts_dismissed_results |= bool(limits.get("accepts_dismissed_results"))  # The feature level never falls.
 
     def _usable_slots(self) -> int:
         return self._capacity()

@@ -5,18 +5,16 @@ from __future__ import annotations
 import functools
 import logging
 import threading
-import time
 from typing import Any
 
 from amqp.exceptions import RecoverableConnectionError
 from celery import Celery, bootsteps, signals
 from celery.exceptions import ImproperlyConfigured, WorkerShutdown
 
-from ..._api._levels import CHECKPOINTS_LEVEL, level_error, read_level
-from ..._api._operation import perform
+from ..._api._operation import get
 from ..._api._request import Request
 from ..._runtime._lease_process import LeaseProcess
-from ...errors import Conflict, NotAllowed, NotApplied
+from ...errors import NotAllowed, NotApplied
 from .. import _gates, _internals
 from .._apps import broker_url, check_settings, is_raftsman_url
 from .._broker._session import QueueSession
@@ -30,9 +28,6 @@ from ._cancellations import CancellationWatch, register_task
 from ._task_run import TaskRun
 
 logger = logging.getLogger("raftsman")
-
-#: `cluster init` sets the feature level just after the first election, so the leader is asked this often, once a second.
-_LEVEL_READS_MAX = 5
 
 
 def add_worker_steps(app: Celery) -> None:
@@ -155,27 +150,19 @@ def _prepare_transport(consumer: Any, transport: Transport) -> None:
     transport.app, transport.name, transport.on_session_lost = consumer.app, consumer.hostname, _shut_down
     transport.is_starting, transport.prefetch_count = True, functools.partial(_internals.prefetch_count, consumer)
     try:
-        if not _has_feature_level(transport.cluster):
-            _exit_with(level_error("Celery workers"))
-        if options_of(consumer.app).hide_arguments:  # The worker could send no retry and continue no chain.
-            transport.cluster.require_level({"secret_payload": True})
-    except Conflict as error:
-        _exit_with(f"cannot use hide_arguments: {error}")
+        _check_access(transport.cluster)
     except NotAllowed as error:
         _exit_with(f"a Celery worker needs a token with the roles tasktracker and submitter: {error}")
     except NotApplied as error:
         raise RecoverableConnectionError(str(error)) from error
 
 
-def _has_feature_level(cluster: Cluster) -> bool:
-    """A JobTracker that has not joined its cluster yet reports the lowest level, so the leader must confirm a low one."""
-    if perform(read_level(), cluster.call) >= CHECKPOINTS_LEVEL:
-        return True
-    for _ in range(_LEVEL_READS_MAX):
-        if cluster.call(Request("POST", "/v1/clients", {"identity": "python-sdk"})).get("feature_level", 0) >= CHECKPOINTS_LEVEL:
-            return True
-        time.sleep(1)
-    return False
+def _check_access(cluster: Cluster) -> None:
+    """Raises `NotAllowed` if the token can neither read the cluster nor submit."""
+    try:
+        cluster.call(get("cluster"))
+    except NotAllowed:
+        cluster.call(Request("POST", "/v1/clients", {"identity": "python-sdk"}))
 
 
 def _shut_down(session: QueueSession) -> None:

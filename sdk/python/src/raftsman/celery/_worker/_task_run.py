@@ -292,7 +292,7 @@ class TaskRun:
             self._delivery.succeed(result)
 
     def _end_as_expected(self, summary: str, description: str) -> None:
-        if self._options.fail_on_throws and self._delivery.session.accepts_dismissed_results:
+        if self._options.fail_on_throws:
             self._delivery.fail_as_expected(description)
         else:
             self._delivery.succeed(f"raised the expected {summary}")  # A FAILED run that is not dismissed raises an alarm.
