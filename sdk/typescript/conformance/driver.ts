@@ -198,8 +198,7 @@ async function runWorker(command: Command): Promise<void> {
   const options = { scheduleSet, pruneAfter, retryUndecodable, enforceAtMostOnce: command.enforce_at_most_once, onFailure };
   const worker = new Worker({ nodeGroup, identity, concurrency, resultsDir, drainTimeout, ...options });
   latestWorker = worker;
-  for (const schedule of command.schedules ?? [])
-    addSchedule(worker, schedule, { job: { atMostOnce: schedule.at_most_once }, every: { fixedDelay: schedule.fixed_delay } });
+  for (const schedule of command.schedules ?? []) addSchedule(worker, schedule);
   if (command.typed) serveTypedJobs(worker, write);
   else for (const kind of command.kinds) worker.handle(rawJob(kind, command.at_most_once), work);
   const workers = [worker];

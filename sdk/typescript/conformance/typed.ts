@@ -1,4 +1,4 @@
-/** The typed jobs of the value and schedule cases. This file uses only the released API, because it is also built against that. */
+/** The typed jobs of the value and schedule cases. */
 import { type AnyJobDefinition, CallError, defineJob, type StandardSchema, type Worker } from "../src/index.js";
 
 interface Issue {
@@ -114,15 +114,19 @@ interface Schedule {
   every?: string;
   count?: number;
   end_time?: string;
+  at_most_once?: boolean;
+  fixed_delay?: boolean;
 }
 
-/** `newer` has the options that the released API lacks. */
 export function addSchedule(
   worker: Worker,
-  { name, kind, value, cron, every, count, end_time }: Schedule,
-  newer: { job?: object; every?: object } = {},
+  { name, kind, value, cron, every, count, end_time, at_most_once, fixed_delay }: Schedule,
 ): void {
   const { definition, build } = typedJob(kind);
-  const period = every ? { every: { interval: every, count, ...newer.every } } : { cron };
-  worker.schedule(name, definition, build(value), { ...period, ...newer.job, endTime: end_time ? new Date(end_time) : undefined });
+  const period = every ? { every: { interval: every, count, fixedDelay: fixed_delay } } : { cron };
+  worker.schedule(name, definition, build(value), {
+    ...period,
+    atMostOnce: at_most_once,
+    endTime: end_time ? new Date(end_time) : undefined,
+  });
 }

@@ -103,7 +103,7 @@ export function encodeJob(options: JobOptions): Fields {
   return fields;
 }
 
-/** Encodes an update. Unlike a submit, which an older cluster must understand, it also names the options that it switches off. */
+/** Encodes an update. Unlike a submit, it also names the options that it switches off. */
 export function encodeChanges(changes: { [Name in keyof JobOptions]?: JobOptions[Name] | null }): Fields {
   const fields = encodeJob(changes as JobOptions);
   if (changes.secretPayload !== undefined) fields.secret_payload ??= false;

@@ -42,9 +42,6 @@ export { bytesCodec, type Codec, jsonCodec, type StandardSchema, textCodec, type
 export { type AnyJobDefinition, type DefinitionOptions, defineJob, type JobDefinition, type PayloadArguments } from "./definition.js";
 export { CallError, Failed, InvalidValueError, JobFailedError, Later, Parked, SignalTimeout, type StopCode, Stopped } from "./errors.js";
 export type { ConnectionOptions } from "./http/access.js";
-export { bytes } from "./http/json.js";
-export { Client, type Ended, type Job, sleep } from "./legacy/client.js";
-export { type Execution, type Handler, TaskTracker } from "./legacy/tasktracker.js";
 export type { Logger } from "./logger.js";
 export type { ExecutionMiddleware, Submission, SubmitMiddleware, SubmitResult } from "./middleware.js";
 export type {

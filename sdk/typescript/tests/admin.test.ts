@@ -5,7 +5,7 @@ import { describe, it } from "node:test";
 import { continueWith, defineJob, JobClient, prepareJob, step } from "raftsman";
 import { RecordingTransport, runJob } from "raftsman/testing";
 import { z } from "zod";
-import { collect, fakeJobTracker, fixture, listen, until } from "./support.js";
+import { collect, fixture, listen, until } from "./support.js";
 
 const plain = defineJob<string>("plain");
 const reset = defineJob<string>("reset", { secretPayload: true });
@@ -37,23 +37,6 @@ describe("a secret payload", { concurrency: true }, () => {
     assert.match((await runJob(plain, spawn, "")).error ?? "", /submit this job with secretPayload/);
     assert.equal((await runJob(reset, spawn, "")).outcome, "EXECUTE_SUCCESS");
   });
-
-  it("is not sent to a cluster whose level is too low or unknown", async (t) => {
-    for (const [status, reason] of [
-      [{ nodes: [], feature_level: 18 }, "NODE_BEHIND"],
-      [401, "UNAUTHENTICATED"],
-    ]) {
-      let sent = 0;
-      const addresses = await fakeJobTracker(t, ({ url, method }) => {
-        if (method === "POST" && url?.startsWith("/v1/jobs")) sent++;
-        return url === "/v1/cluster" || url === "/v1/clients" ? status : 400;
-      });
-      const { client } = fixture(t, { addresses });
-      await assert.rejects(client.submit(reset, "hunter2"), { reason });
-      await assert.rejects(client.job("1.0", reset).update({ payload: "hunter2" }), { reason });
-      assert.equal(sent, 0);
-    }
-  });
 });
 
 describe("a client", { concurrency: true }, () => {
@@ -83,16 +66,13 @@ describe("a client", { concurrency: true }, () => {
     assert.equal((await read())?.breaker, undefined);
   });
 
-  it("recognizes a call that an old leader lacks by the required roles", async (t) => {
-    let roles = "admin";
+  it("names the roles that a denied call needs", async (t) => {
     const server = createServer((_, response) => {
-      const details = [{ domain: "raftsman", reason: "PERMISSION_DENIED", metadata: { required_roles: roles } }];
+      const details = [{ domain: "raftsman", reason: "PERMISSION_DENIED", metadata: { required_roles: "viewer,admin" } }];
       response.writeHead(403).end(JSON.stringify({ error: { message: "denied", details } }));
     });
     const job = fixture(t, { addresses: await listen(server) }).client.job("1.0");
     t.after(() => server.close());
-    await assert.rejects(job.checkpoints(), { reason: "NODE_BEHIND" });
-    roles = "viewer,admin";
     await assert.rejects(job.checkpoints(), { reason: "PERMISSION_DENIED", requiredRoles: ["viewer", "admin"] });
   });
 });

@@ -9,8 +9,7 @@ const echo = defineJob("echo", { payloadCodec: textCodec });
 /** Returns a client, and the task ids of each request. The JobTracker responds once `gate` has resolved. */
 async function connect(t: TestContext, gate?: Promise<void>, middleware: SubmitMiddleware[] = []) {
   const requests: string[][] = [];
-  const addresses = await fakeJobTracker(t, async ({ url }, body) => {
-    if (url === "/v1/cluster") return { nodes: [], feature_level: 16 };
+  const addresses = await fakeJobTracker(t, async (_, body) => {
     const ids = (body.jobs ?? [body]).map((job) => String(job.task_id));
     requests.push(ids);
     await gate;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setTimeout } from "node:timers/promises";
-import { bytesCodec, Client, defineJob, type JobContext, step, TaskTracker } from "raftsman";
+import { bytesCodec, defineJob, type JobContext } from "raftsman";
 import { runJob } from "raftsman/testing";
 import { fakeJobTracker, fixture, until, untilAborted } from "./support.js";
 
@@ -154,42 +154,21 @@ describe("at most once and fixed delay", { concurrency: true }, () => {
     assert.deepEqual(await read(), [false, false]);
   });
 
-  it("are not sent to an older cluster", async (t) => {
-    const addresses = await fakeJobTracker(t, ({ url }) => (url === "/v1/cluster" ? { nodes: [], feature_level: 15 } : "PATH_UNKNOWN"));
-    const { client } = fixture(t, { addresses });
-    const job = client.job("1.0");
-    const options = [{ atMostOnce: true }, { every: { interval: 1, fixedDelay: true } }, { steps: [step("a", null, { signal: "go" })] }];
-    const calls = [
-      ...options.map((each) => client.submit(task, undefined, each)),
-      client.submit(task, undefined, { notify: { reportOn: "OUTPUT" } }),
-      client.submit(task, undefined, { every: 1000, closeFailures: "ON_SUCCESS" }),
-      job.retry({ fromStart: true }),
-      job.signal("go"),
-      job.checkpoints(),
-    ];
-    await Promise.all(calls.map((call) => assert.rejects(call, { reason: "NODE_BEHIND" })));
-  });
-
-  for (const type of ["Worker", "TaskTracker"]) {
-    it(`a ${type} does not start an interrupted execution again`, async (t) => {
-      let [starts, returns] = [0, 0];
-      // The cluster keeps pushing the execution, although it acknowledges every return.
-      const addresses = await fakeJobTracker(t, async (_, { executions }) => {
-        if (executions) returns++;
-        await setTimeout(10);
-        const jobs = returns < 3 ? [{ execution: "1", run_id: "1.0/0", kind: "task" }] : [];
-        return { stop_working_after: starts > returns ? "1ms" : "3600s", jobs, stop: [] };
-      });
-      const work = ({ signal }: { signal: AbortSignal }) => {
-        starts++;
-        return untilAborted(signal);
-      };
-      const tracker = new TaskTracker(new Client(addresses), "g", { task: work });
-      const started = type === "Worker" ? fixture(t).newWorker({ addresses }).handle(task, work).start() : tracker.run();
-      await until(() => returns >= 3);
-      tracker.drain();
-      await started;
-      assert.equal(starts, 1);
+  it("a worker does not start an interrupted execution again", async (t) => {
+    let [starts, returns] = [0, 0];
+    // The cluster keeps pushing the execution, although it acknowledges every return.
+    const addresses = await fakeJobTracker(t, async (_, { executions }) => {
+      if (executions) returns++;
+      await setTimeout(10);
+      const jobs = returns < 3 ? [{ execution: "1", run_id: "1.0/0", kind: "task" }] : [];
+      return { stop_working_after: starts > returns ? "1ms" : "3600s", jobs, stop: [] };
     });
-  }
+    const work = ({ signal }: { signal: AbortSignal }) => {
+      starts++;
+      return untilAborted(signal);
+    };
+    await fixture(t).newWorker({ addresses }).handle(task, work).start();
+    await until(() => returns >= 3);
+    assert.equal(starts, 1);
+  });
 });

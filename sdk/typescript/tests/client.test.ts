@@ -224,16 +224,4 @@ describe("a client", { concurrency: true }, () => {
     const client = new JobClient({ addresses: await fakeJobTracker(t, () => void client.close()) });
     await assert.rejects(client.job("42.0").wait(), { reason: "CLIENT_CLOSED" });
   });
-
-  it("does not send fields that the cluster's feature level lacks", async (t) => {
-    const requests = new Set<string | undefined>();
-    const addresses = await fakeJobTracker(t, (request) => requests.add(request.url) && { nodes: [], feature_level: 7 });
-    const { client } = fixture(t, { addresses });
-    await assert.rejects(client.submit(echo, 1, { gate: "g" }), /need feature level 10, but the cluster has 7/);
-    await assert.rejects(client.submitMany([prepareJob(echo, 1, { shards: 2 })]), { reason: "NODE_BEHIND" });
-    await assert.rejects(client.job("42.0").trigger({ payload: 1 }), { reason: "NODE_BEHIND" });
-    const steps = [step("call", defineJob("raftsman.http"))];
-    await assert.rejects(client.submit(echo, 1, { steps }), /call a URL need feature level 18/);
-    assert.deepEqual([...requests], ["/v1/cluster"]);
-  });
 });

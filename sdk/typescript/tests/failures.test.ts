@@ -5,7 +5,7 @@ import { describe, it } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { inspect } from "node:util";
 import { Worker as Thread } from "node:worker_threads";
-import { Client, defineJob, type ExecutionMiddleware, Failed, type JobFailure, Later, TaskTracker, textCodec } from "raftsman";
+import { defineJob, type ExecutionMiddleware, Failed, type JobFailure, Later, textCodec } from "raftsman";
 import { fakeJobTracker, fixture, until, untilAborted } from "./support.js";
 
 const task = defineJob<string>("task", { validate: (value) => (typeof value === "string" ? value : assert.fail("not a string")) });
@@ -137,22 +137,19 @@ describe("a process", { concurrency: true }, () => {
     assert.match(warnings.join(), /^a Worker never emits "stalled"; [^"]*$/);
   });
 
-  it("sends one number in the polls of all its threads and APIs", async (t) => {
+  it("sends one number in the polls of all its threads", async (t) => {
     const numbers = new Map<unknown, unknown>();
     const addresses = await fakeJobTracker(t, ({ headers }, body) => {
       numbers.set(Object(body).node_group, headers["x-raftsman-process"]);
       return setTimeout(20, { stop_working_after: "1h", jobs: [], stop: [] });
     });
     await fixture(t).newWorker({ addresses }).handle(task, String).start();
-    const untyped = new TaskTracker(new Client(addresses), "untyped", {});
-    untyped.drain();
-    await untyped.run();
     const program = `
       const { defineJob, Worker } = require("raftsman");
       const worker = new Worker({ addresses: "${addresses}", nodeGroup: "thread" }).handle(defineJob("task"), String);
       worker.start().then(() => worker.close());`;
     await once(new Thread(program, { eval: true }), "exit");
-    assert.deepEqual([numbers.size, new Set(numbers.values()).size], [3, 1]);
+    assert.deepEqual([numbers.size, new Set(numbers.values()).size], [2, 1]);
     assert.match(String(numbers.get("thread")), /^[1-9]\d*$/);
   });
 });

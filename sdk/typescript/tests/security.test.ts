@@ -56,8 +56,7 @@ it("TLS and tokens on a real JobTracker", async (t) => {
       writeFileSync(file("worker"), `${workerToken}\n`);
       const worker = newWorker({ ...secure, tokenFile: file("worker") }).handle(task, () => "ok");
       await worker.start();
-      // The gate makes the client read the feature level, which a scoped token can do only through a client session.
-      assert.equal(await (await client.submit(task, undefined, { gate: { name: "g" } })).result(), "ok");
+      assert.equal(await (await client.submit(task)).result(), "ok");
       await auth(`revoke ${workerToken.split("_")[1]}`);
       await assert.rejects(submit({ token: workerToken }), { reason: "UNAUTHENTICATED" });
       writeFileSync(file("worker"), await auth("create second --role tasktracker -g trade -o id"));

@@ -69,7 +69,6 @@ export interface Body {
 }
 
 const REVOKED = { message: "the token was revoked", details: [{ domain: "raftsman", reason: "UNAUTHENTICATED" }] };
-const NO_ROUTE = { message: "no route matches", details: [{ domain: "raftsman", reason: "PATH_UNKNOWN" }] };
 const NO_JOB = { message: "the job does not exist", details: [{ domain: "raftsman", reason: "JOB_NOT_FOUND" }] };
 
 /** Starts a scripted JobTracker. A number that `respond` returns is an error status, and `undefined` means no response. */
@@ -77,7 +76,6 @@ export async function fakeJobTracker(t: TestContext, respond: (request: Incoming
   const server = createServer(async (request, response) => {
     const reply = await respond(request, JSON.parse((await text(request).catch(() => "")) || "{}"));
     if (reply === 401) response.writeHead(reply).end(JSON.stringify({ error: REVOKED }));
-    else if (reply === "PATH_UNKNOWN") response.writeHead(404).end(JSON.stringify({ error: NO_ROUTE }));
     else if (reply === "JOB_NOT_FOUND") response.writeHead(404).end(JSON.stringify({ error: NO_JOB }));
     else if (typeof reply === "number") response.writeHead(reply).end();
     else if (reply) response.end(JSON.stringify(reply));

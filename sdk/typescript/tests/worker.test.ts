@@ -218,15 +218,6 @@ describe("a schedule", { concurrency: true }, () => {
     assert.match(logged.join(), /stored schedule of that name is left unchanged/);
   });
 
-  it("set names its feature level on an old server", async (t) => {
-    const { newWorker, logged } = fixture(t);
-    const addresses = await fakeJobTracker(t, () => "PATH_UNKNOWN");
-    const client = new JobClient({ addresses });
-    await newWorker({ client, scheduleSet: "shop" }).handle(task, never).start();
-    await until(() => logged.join().includes("cannot declare"));
-    assert.match(logged.join(), /pruning needs feature level 14/);
-  });
-
   it("fails the start if the cluster rejects it", async (t) => {
     const worker = fixture(t).newWorker().handle(task, never).schedule("broken", task, undefined, { cron: "never" });
     await assert.rejects(worker.start(), { message: /cannot register the schedule "broken"/, fields: ["cron.expression"] });

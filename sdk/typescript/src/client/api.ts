@@ -2,7 +2,6 @@
 
 import * as is from "../checks/values.js";
 import { type Fields, path, query, toRecord } from "../http/json.js";
-import { type Feature, FeatureLevel, featureOf, PLANS } from "../http/levels.js";
 import type { Planned } from "../http/plans.js";
 import type { Caller, Request } from "../http/transport.js";
 import { orderedId } from "../ids.js";
@@ -42,15 +41,13 @@ export const PAGE_CHECKS: is.Checks<PageOptions> = { ...CALL_CHECKS, pageSize: i
 const PAGE_SIZE = 200;
 
 export class Api {
-  readonly #level: FeatureLevel;
   readonly #batcher: Batcher;
 
   constructor(
     readonly transport: Caller,
     private readonly requestTimeoutMs: number,
   ) {
-    this.#level = new FeatureLevel(transport);
-    this.#batcher = new Batcher(transport, this.#level);
+    this.#batcher = new Batcher(transport);
   }
 
   limits({ signal, requestTimeout }: CallOptions): { signal?: AbortSignal; timeoutMs: number } {
@@ -61,10 +58,9 @@ export class Api {
     return this.#call({ method: "GET", path, ...this.limits(options) });
   }
 
-  /** Sends a POST, or a DELETE if there is no body. It first checks that the cluster supports `feature`. */
-  async change<T>(path: string, body: Fields | undefined, options: ChangeOptions, feature?: Feature): Promise<T> {
+  /** Sends a POST, or a DELETE if there is no body. */
+  async change<T>(path: string, body: Fields | undefined, options: ChangeOptions): Promise<T> {
     const { requestId = orderedId() } = options;
-    await this.#level.require(feature, this.limits(options));
     return this.#call({ method: body ? "POST" : "DELETE", path, body, requestId, ...this.limits(options) });
   }
 
@@ -73,27 +69,14 @@ export class Api {
     return toRecord(await this.#batcher.submit(jobs, { requestId: options.requestId, submitter }, this.limits(options)));
   }
 
-  /** Returns the response that a submit would get, or undefined if the cluster has no dry runs. */
-  async planSubmit(body: Fields, options: CallOptions): Promise<Planned | undefined> {
-    const limits = this.limits(options);
-    if (!(await this.#level.supports(PLANS, limits))) return undefined;
-    await this.#level.require(featureOf([body]), limits);
-    return this.#call({ method: "POST", path: path("jobs") + query({ dryRun: true }), body, ...limits });
-  }
-
-  /** Throws unless the cluster supports the feature. */
-  require(feature: Feature, options: CallOptions): Promise<void> {
-    return this.#level.require(feature, this.limits(options));
+  /** Returns the response that a submit would get. */
+  async planSubmit(body: Fields, options: CallOptions): Promise<Planned> {
+    return this.#call({ method: "POST", path: path("jobs") + query({ dryRun: true }), body, ...this.limits(options) });
   }
 
   /** Sends a POST that changes nothing. */
   async ask<T>(path: string, body: Fields, options: CallOptions): Promise<T> {
     return this.#call({ method: "POST", path, body, ...this.limits(options) });
-  }
-
-  /** Returns whether the cluster is known to support the feature. */
-  supports(feature: Feature, options: CallOptions): Promise<boolean> {
-    return this.#level.supports(feature, this.limits(options));
   }
 
   /** Reads one page of the list `name`. Options other than those of the call become query parameters. */

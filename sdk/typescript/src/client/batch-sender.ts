@@ -1,7 +1,6 @@
 /** Sends a batch through the window. A batch is retried whole, and splits only if its content is rejected. */
 import { CallError } from "../errors.js";
 import { type Fields, path } from "../http/json.js";
-import type { FeatureLevel } from "../http/levels.js";
 import { BACKOFF_MS_MIN } from "../http/retry.js";
 import type { Caller, Request } from "../http/transport.js";
 import { orderedId } from "../ids.js";
@@ -12,10 +11,7 @@ import { Window } from "./window.js";
 export class BatchSender {
   readonly #window = new Window();
 
-  constructor(
-    private readonly transport: Caller,
-    private readonly level: FeatureLevel,
-  ) {}
+  constructor(private readonly transport: Caller) {}
 
   /** Settles every submit of the batch. Never rejects. */
   async send(queue: Queue, batch: PendingSubmit[]): Promise<void> {
@@ -23,7 +19,6 @@ export class BatchSender {
     if (waiting.length === 0) return;
     const request = new BatchRequest(queue, waiting, this.#window);
     try {
-      if (!this.level.has(queue.feature)) await this.#requireLevel(queue, request);
       const { value } = await this.transport.call<Fields>(request);
       if (request.isShared) await this.#distribute(queue, request.members, value.results as Fields[]);
       else request.members[0]?.resolve(value);
@@ -33,11 +28,6 @@ export class BatchSender {
       if (isRejected && request.isShared) await this.#split(queue, request.members);
       else for (const submit of request.members) submit.reject(error);
     }
-  }
-
-  async #requireLevel(queue: Queue, request: BatchRequest): Promise<void> {
-    const leave = await this.#window.enter(0);
-    await this.level.require(queue.feature, { signal: request.signal, timeoutMs: request.timeoutMs }).finally(leave);
   }
 
   /** A rejected job is sent again alone to get the complete error, unless it could then be stored after its successor. */

@@ -6,7 +6,6 @@
  */
 import * as timers from "node:timers";
 import type { Fields } from "../http/json.js";
-import { type FeatureLevel, featureOf } from "../http/levels.js";
 import type { Caller } from "../http/transport.js";
 import { BatchSender } from "./batch-sender.js";
 import { orderKeys } from "./order.js";
@@ -30,23 +29,20 @@ export class Batcher {
   readonly #sender: BatchSender;
   #submits = 0;
 
-  constructor(transport: Caller, level: FeatureLevel) {
-    this.#sender = new BatchSender(transport, level);
+  constructor(transport: Caller) {
+    this.#sender = new BatchSender(transport);
   }
 
   /** Submits an encoded job or a list of them, and returns the API's response. */
   submit(given: Fields | Fields[], { requestId, submitter }: { requestId?: string; submitter?: string }, limits: Limits): Promise<Fields> {
     const isList = Array.isArray(given);
     const jobs = isList ? given : [given];
-    const [number, feature] = [++this.#submits, featureOf(jobs)];
+    const number = ++this.#submits;
     const json = isList ? `{"jobs":[${given.map(encode).join(",")}]}` : encode(given);
     const content: Content = { number, json, requestId, list: isList ? given : undefined, keys: jobs.flatMap(orderKeys) };
     // The cluster stores one response under an idempotency key, and rejects a whole request for a node group that is full or forbidden.
-    const name =
-      isList || requestId !== undefined
-        ? `${number}`
-        : `${given.node_group} ${given.submit_node_group} ${feature?.level} ${feature?.isStrict} ${submitter}`;
-    const queue = this.#queues.get(name) ?? { name, feature, submitter, ready: [], submits: 0, batches: 0, isScheduled: false };
+    const name = isList || requestId !== undefined ? `${number}` : `${given.node_group} ${given.submit_node_group} ${submitter}`;
+    const queue = this.#queues.get(name) ?? { name, submitter, ready: [], submits: 0, batches: 0, isScheduled: false };
     this.#queues.set(name, queue);
     queue.submits++;
     return new Promise((resolve, reject) => this.#add(new PendingSubmit(content, queue, limits, { resolve, reject })));

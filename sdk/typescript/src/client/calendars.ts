@@ -1,7 +1,6 @@
 /** The management of business calendars, which give cron jobs their working days. */
 import * as is from "../checks/values.js";
 import { path } from "../http/json.js";
-import { GATES } from "../http/levels.js";
 import { type Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions } from "./api.js";
 
 /** A holiday, or a make-up working day. */
@@ -72,14 +71,14 @@ export class Calendars {
       covered_until: coveredUntil,
       expected_revision: options.expectedRevision,
     };
-    return (await this.#api.change<{ changed?: boolean }>(path("calendars", name), body, options, GATES)).changed ?? false;
+    return (await this.#api.change<{ changed?: boolean }>(path("calendars", name), body, options)).changed ?? false;
   }
 
   /** Deletes a calendar that no active job uses. */
   async delete(name: string, options: ChangeOptions = {}): Promise<void> {
     is.nonEmptyString(name, "name");
     is.checkOptions(options, CHANGE_CHECKS);
-    await this.#api.change(path("calendars", name), undefined, options, GATES);
+    await this.#api.change(path("calendars", name), undefined, options);
   }
 }
 

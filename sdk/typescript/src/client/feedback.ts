@@ -140,8 +140,7 @@ export class Listener {
       if (!this.#hasConnected || !(isOutage(error) || isCredentialError(error))) throw error;
       onRetry(error);
     };
-    // Older servers have only this route, which is an alias of /v1/poll-feedback.
-    const request = { method: "POST", path: path("hear"), body, attemptTimeoutMs: LONG_POLL_TIMEOUT_MS, signal, onRetry } as const;
+    const request = { method: "POST", path: path("poll-feedback"), body, attemptTimeoutMs: LONG_POLL_TIMEOUT_MS, signal, onRetry } as const;
     const send = () => this.#transport.call<{ feedback: unknown[] }>({ ...request, isFirstPoll: !this.#hasConnected });
     const { value } = await persist(send, onError, signal);
     this.#hasConnected = true;

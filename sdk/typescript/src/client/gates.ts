@@ -5,7 +5,6 @@ import * as is from "../checks/values.js";
 import { encodeGateLimits } from "../encode.js";
 import { invalidArgument } from "../errors.js";
 import { type Fields, path, query } from "../http/json.js";
-import { BREAKERS, GATES } from "../http/levels.js";
 import type { GateLimits } from "../options.js";
 import { type Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions } from "./api.js";
 
@@ -103,7 +102,7 @@ export class Gates {
     is.checkOptions(limits, GATE_CHECKS);
     is.checkOptions(options, { ...CHANGE_CHECKS, expectedRevision: is.integer });
     const body = { limits: encodeGateLimits(limits), expected_revision: options.expectedRevision };
-    return this.#change(this.#path(name), body, options, limits.breaker === undefined ? GATES : BREAKERS);
+    return this.#change(this.#path(name), body, options);
   }
 
   /** Replaces the override of one key, or removes it if `limits` is `null`. Returns whether that changed it. */
@@ -129,7 +128,7 @@ export class Gates {
     is.nonEmptyString(name, "name");
     is.string(key, "key");
     is.checkOptions(options, CHANGE_CHECKS);
-    return this.#change(this.#path(name, "release"), { key, breaker: true }, options, BREAKERS);
+    return this.#change(this.#path(name, "release"), { key, breaker: true }, options);
   }
 
   /** Deletes a gate that has no active runs and no halted keys. */
@@ -139,8 +138,8 @@ export class Gates {
     await this.#change(this.#path(name), undefined, options);
   }
 
-  async #change(target: string, body: Fields | undefined, options: ChangeOptions, feature = GATES): Promise<boolean> {
-    return (await this.#api.change<{ changed?: boolean }>(target, body, options, feature)).changed ?? false;
+  async #change(target: string, body: Fields | undefined, options: ChangeOptions): Promise<boolean> {
+    return (await this.#api.change<{ changed?: boolean }>(target, body, options)).changed ?? false;
   }
 }
 

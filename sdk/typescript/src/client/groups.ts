@@ -1,7 +1,6 @@
 /** The state and the management of node groups. */
 import * as is from "../checks/values.js";
 import { path, query } from "../http/json.js";
-import { CANCEL_WAITING } from "../http/levels.js";
 import { type Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions } from "./api.js";
 import type { OperationOptions } from "./handle.js";
 
@@ -105,14 +104,13 @@ export class NodeGroup {
     let [total, token] = [0, ""];
     do {
       const body = { reason: options.reason, page_token: token || undefined };
-      const page = await this.#api.change<{ cancelled: number; nextPageToken?: string }>(target, body, options, CANCEL_WAITING);
+      const page = await this.#api.change<{ cancelled: number; nextPageToken?: string }>(target, body, options);
       [total, token] = [total + page.cancelled, page.nextPageToken ?? ""];
     } while (token);
     return total;
   }
 }
 
-/** The first release does not count suspended runs. */
-function toCounts({ waiting, ready, executing, suspended = 0, succeeded, failed, dead, cancelled, skipped }: GroupCounts): GroupCounts {
+function toCounts({ waiting, ready, executing, suspended, succeeded, failed, dead, cancelled, skipped }: GroupCounts): GroupCounts {
   return { waiting, ready, executing, suspended, succeeded, failed, dead, cancelled, skipped };
 }

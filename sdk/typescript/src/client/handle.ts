@@ -8,18 +8,6 @@ import type { AnyJobDefinition } from "../definition.js";
 import { encodeChanges } from "../encode.js";
 import { CallError, JobFailedError } from "../errors.js";
 import { type Fields, path, query, toRecord } from "../http/json.js";
-import {
-  CHECKPOINTS,
-  COMPOSITION,
-  explainOldCluster,
-  FAILED_RUNS,
-  type Feature,
-  featureOf,
-  LOG_CURSORS,
-  OVERRIDES,
-  UPGRADE,
-  WORKFLOWS,
-} from "../http/levels.js";
 import { ATTEMPT_TIMEOUT_MS } from "../http/transport.js";
 import type { JobOptions } from "../options.js";
 import { type StepRef, stepName } from "../steps.js";
@@ -139,13 +127,11 @@ export class JobHandle<Input = unknown, Result = unknown> {
   /** Returns the entries that were written after the `cursor` of an earlier page. Without `after`, it begins at the first entry. */
   async logPage(options: CallOptions & { after?: string; levelMin?: LogLevel; pageSize?: number } = {}): Promise<LogPage> {
     is.checkOptions(options, { after: is.nullable(is.string), levelMin: is.string, pageSize: is.integer, ...CALL_CHECKS });
-    await this.#api.require(LOG_CURSORS, options);
     const { levelMin, pageSize } = options;
     for (let after = options.after || "start"; ; ) {
-      type Response = { entries: LogEntry[]; cursor?: string; atEnd?: boolean; ended?: boolean };
+      type Response = { entries: LogEntry[]; cursor: string; atEnd?: boolean; ended?: boolean };
       const target = path("jobs", this.id, "logs") + query({ after, levelMin, pageSize });
       const { entries, cursor, atEnd, ended = false } = await this.#api.read<Response>(target, options);
-      if (!cursor) throw new CallError("NODE_BEHIND", `the response has no cursor; ${UPGRADE}`, false, false);
       if (entries.length > 0 || atEnd || ended) return { lines: entries.map(withText), cursor, ended };
       after = cursor;
     }
@@ -166,14 +152,14 @@ export class JobHandle<Input = unknown, Result = unknown> {
   async terminateWithCleanup(
     options: OperationOptions & RunOption = {},
   ): Promise<"REQUESTED" | "NOT_EXECUTING" | "ALREADY_FINISHED" | "NOT_FOUND"> {
-    return this.#terminate(options, { cleanup: true }, COMPOSITION);
+    return this.#terminate(options, { cleanup: true });
   }
 
-  async #terminate<Outcome>(options: OperationOptions & RunOption, fields?: Fields, feature?: Feature): Promise<Outcome | "NOT_EXECUTING"> {
+  async #terminate<Outcome>(options: OperationOptions & RunOption, fields?: Fields): Promise<Outcome | "NOT_EXECUTING"> {
     is.checkOptions(options, { ...OPERATION_CHECKS, ...RUN_CHECKS });
     const { signal, requestTimeout } = options;
     const runId = options.runId ?? (await this.get({ signal, requestTimeout })).run?.runId;
-    return runId ? this.#perform(this.#runPath(runId, "terminate"), options, fields, feature) : "NOT_EXECUTING";
+    return runId ? this.#perform(this.#runPath(runId, "terminate"), options, fields) : "NOT_EXECUTING";
   }
 
   /** Suspends the job. Running executions finish, but nothing else starts until it is resumed. */
@@ -213,7 +199,7 @@ export class JobHandle<Input = unknown, Result = unknown> {
     const { payload, params, reason } = options;
     const target = path("jobs", this.id, "trigger");
     if (payload === undefined && !params) return this.#api.change(target, { reason }, options);
-    return this.#api.change(target, { overrides: { ...(await this.#encodePayload(payload)), params }, reason }, options, OVERRIDES);
+    return this.#api.change(target, { overrides: { ...(await this.#encodePayload(payload)), params }, reason }, options);
   }
 
   /** Like the other forms. With `includeFailed`, it retries the job's last run that is `FAILED` or `DEAD`. */
@@ -244,15 +230,13 @@ export class JobHandle<Input = unknown, Result = unknown> {
     is.checkOptions(options, { ...OPERATION_CHECKS, rerun: steps, skip: steps, fromStart: is.boolean, includeFailed: is.boolean });
     const { rerun, skip, fromStart, includeFailed } = options;
     const fields = { rerun_steps: rerun?.map(stepName), skip_steps: skip?.map(stepName), from_start: fromStart || undefined };
-    const feature = includeFailed ? FAILED_RUNS : fromStart ? CHECKPOINTS : rerun || skip ? WORKFLOWS : undefined;
-    return this.#perform(path("jobs", this.id, "retry"), options, { ...fields, include_failed: includeFailed || undefined }, feature);
+    return this.#perform(path("jobs", this.id, "retry"), options, { ...fields, include_failed: includeFailed || undefined });
   }
 
-  /** Marks the job's last failed or dead run as handled, without running it again. Below feature level 19, the run must be dead. */
+  /** Marks the job's last failed or dead run as handled, without running it again. */
   async dismiss(options: OperationOptions = {}): Promise<"DISMISSED" | "ALREADY_DISMISSED" | "ALREADY_RETRIED" | "NOT_DEAD" | "NOT_FOUND"> {
     is.checkOptions(options, OPERATION_CHECKS);
-    const includesFailed = await this.#api.supports(FAILED_RUNS, options);
-    return this.#perform(path("jobs", this.id, "dismiss"), options, { include_failed: includesFailed || undefined });
+    return this.#perform(path("jobs", this.id, "dismiss"), options, { include_failed: true });
   }
 
   /** Deletes the job with its history. `EXECUTING` means that nothing changed because a run is executing; cancel the job first. */
@@ -272,9 +256,7 @@ export class JobHandle<Input = unknown, Result = unknown> {
     is.checkOptions(options, { codec: checkCodec, ...RUN_CHECKS, ...CHANGE_CHECKS });
     const encoded = new ValueType(`payload of the signal ${name}`, options.codec).encode(payload as Value);
     const body = { name, payload_base64: encoded.toString("base64") };
-    return (
-      await this.#api.change<{ runId: string }>(this.#runPath(options.runId, "signal"), body, options).catch(explainMissingCheckpoints)
-    ).runId;
+    return (await this.#api.change<{ runId: string }>(this.#runPath(options.runId, "signal"), body, options)).runId;
   }
 
   /** Returns the checkpoints and unread signals of a run, with the first 1 KiB of each value. */
@@ -299,7 +281,7 @@ export class JobHandle<Input = unknown, Result = unknown> {
     if (payload !== undefined && this.#definition.defaults.secretPayload && settings.secretPayload === undefined)
       settings.secretPayload = true;
     const job = { ...(await this.#encodePayload(payload)), ...encodeChanges(settings) };
-    return this.#perform(path("jobs", this.id, "update"), options, { job, expected_revision: options.expectedRevision }, featureOf([job]));
+    return this.#perform(path("jobs", this.id, "update"), options, { job, expected_revision: options.expectedRevision });
   }
 
   /** Explains why a run, or one of its steps, is waiting, was skipped, started late or failed. */
@@ -355,7 +337,7 @@ export class JobHandle<Input = unknown, Result = unknown> {
     const { from, to, parallel, priority, missing, dryRun } = options;
     const body = { from_time: from.toISOString(), to_time: to.toISOString(), parallel, priority, missing, dry_run: dryRun };
     type Backfill = { jobId?: string; plannedTimes?: { count?: number } };
-    const { jobId, plannedTimes } = await this.#api.change<Backfill>(path("jobs", this.id, "backfill"), body, options, WORKFLOWS);
+    const { jobId, plannedTimes } = await this.#api.change<Backfill>(path("jobs", this.id, "backfill"), body, options);
     return { job: jobId ? new JobHandle(this.#api, jobId, this.#definition) : undefined, count: plannedTimes?.count ?? 0 };
   }
 
@@ -398,7 +380,7 @@ export class JobHandle<Input = unknown, Result = unknown> {
   async #readCheckpoints(options: CallOptions & RunOption, name?: string): Promise<CheckpointList> {
     is.checkOptions(options, { ...RUN_CHECKS, ...CALL_CHECKS });
     const target = this.#runPath(options.runId, "checkpoints") + query({ name });
-    const list = await this.#api.read<CheckpointList>(target, options).catch(explainMissingCheckpoints);
+    const list = await this.#api.read<CheckpointList>(target, options);
     // The API omits empty bytes.
     for (const checkpoint of list.checkpoints) checkpoint.value ??= Buffer.alloc(0);
     for (const signal of list.signals) signal.payload ??= Buffer.alloc(0);
@@ -422,16 +404,12 @@ export class JobHandle<Input = unknown, Result = unknown> {
     return { content_type: defaults.contentType ?? payloadType.contentType, payload_base64: bytes.toString("base64") };
   }
 
-  async #perform<Outcome>(target: string, options: OperationOptions, fields: Fields = {}, feature?: Feature): Promise<Outcome> {
-    return (await this.#api.change<{ outcome: Outcome }>(target, { ...fields, reason: options.reason }, options, feature)).outcome;
+  async #perform<Outcome>(target: string, options: OperationOptions, fields: Fields = {}): Promise<Outcome> {
+    return (await this.#api.change<{ outcome: Outcome }>(target, { ...fields, reason: options.reason }, options)).outcome;
   }
 }
 
 /** The API omits the text of an event that has none. */
 function withText(entry: LogEntry): LogEntry {
   return { ...entry, text: entry.text ?? "" };
-}
-
-function explainMissingCheckpoints(error: unknown): never {
-  throw explainOldCluster(CHECKPOINTS, error);
 }

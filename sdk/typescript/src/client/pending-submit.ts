@@ -2,7 +2,6 @@
 import * as timers from "node:timers";
 import { CallError } from "../errors.js";
 import type { Fields } from "../http/json.js";
-import type { Feature } from "../http/levels.js";
 import { onAbort, TIMER_MS_MAX } from "../time.js";
 
 /** A submit must not depend on the fake timers that an application's tests install later. */
@@ -27,7 +26,6 @@ export interface Content {
 /** The submits that may share a request. A queue exists only while it has any. */
 export interface Queue {
   name: string;
-  feature?: Feature;
   submitter?: string;
   /** The submits that wait for no predecessor. */
   ready: PendingSubmit[];

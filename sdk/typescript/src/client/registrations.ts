@@ -3,10 +3,9 @@ import { isDeepStrictEqual } from "node:util";
 import { jsonCodec } from "../codecs.js";
 import { CallError } from "../errors.js";
 import { type Fields, path, toRecord } from "../http/json.js";
-import { POSITIONS } from "../http/levels.js";
 import { warningsOf } from "../http/plans.js";
 import { findRoundedNumber } from "../numbers.js";
-import { type Duration, formatDuration, milliseconds } from "../time.js";
+import { type Duration, formatDuration } from "../time.js";
 import type { Api } from "./api.js";
 import type { PreparedJob, Submitter } from "./submit.js";
 
@@ -30,23 +29,11 @@ export interface Declaration {
   renewAfter: string;
 }
 
-/** What a job and a step have in common. */
-interface Work {
+interface Spec extends TaskKey {
   contentType?: string;
   payload?: Buffer;
-  params?: Record<string, string>;
-  steps?: StepSpec[];
-}
-
-interface StepSpec extends Work, Fields {
-  after?: string[];
-  when?: string;
-  onlyIf?: Fields;
-}
-
-interface Spec extends TaskKey, Work {
   kind: string;
-  repeat?: { interval: string; count?: number; firstTime?: Date; fixedDelay?: boolean; countRuns?: boolean };
+  repeat?: object;
   endTime?: Date;
 }
 
@@ -54,23 +41,7 @@ interface StoredJob {
   spec: Spec;
   jobSet?: string;
   endTime?: Date;
-  run?: { runId: string };
-  counts?: Record<string, number>;
 }
-
-/** The fields of a step that say what runs and that the cluster stores as given. It rewrites others, such as retries and gates. */
-const STEP_FIELDS = [
-  "kind",
-  "nodeGroup",
-  "payloadFrom",
-  "approval",
-  "signal",
-  "optional",
-  "itemsFrom",
-  "shards",
-  "autoShards",
-  "broadcast",
-];
 
 class ScheduleFinished extends Error {}
 
@@ -93,8 +64,7 @@ export class Registrations {
         stored && haveSamePayload(stored.spec, spec) ? { ...fields, payload_base64: stored.spec.payload?.toString("base64") } : fields;
       if (await this.#hasFinished(kept, spec, stored, signal)) throw new ScheduleFinished("it has reached its count or end time");
       // A changed repeat job keeps its next time and its count.
-      const continues = stored && spec.repeat && (await this.api.supports(POSITIONS, { signal }));
-      return continues ? { ...kept, on_conflict: "CONTINUE" } : kept;
+      return stored && spec.repeat ? { ...kept, on_conflict: "CONTINUE" } : kept;
     };
     try {
       await this.submitter.one(job, { signal }, reconcile);
@@ -122,7 +92,7 @@ export class Registrations {
     if (spec.endTime && spec.endTime.getTime() < Date.now()) return true;
     if (!stored) return false;
     const planned = await this.api.planSubmit(fields, { signal });
-    return planned ? warningsOf(planned).some(({ code }) => code === "REPEATS_FINISHED_SCHEDULE") : hasFinishedAs(spec, stored);
+    return warningsOf(planned).some(({ code }) => code === "REPEATS_FINISHED_SCHEDULE");
   }
 
   /** A failure is ignored if the stored job matters only for a warning. */
@@ -146,7 +116,7 @@ function dependsOnStoredJob({ payload, repeat }: Spec): boolean {
 }
 
 /** Ignores the order of keys and the layout of JSON. */
-function haveSamePayload(...specs: [Work, Work]): boolean {
+function haveSamePayload(...specs: [Spec, Spec]): boolean {
   const [first = Buffer.alloc(0), second = Buffer.alloc(0)] = specs.map(({ payload }) => payload);
   if (first.equals(second)) return true;
   try {
@@ -159,45 +129,8 @@ function haveSamePayload(...specs: [Work, Work]): boolean {
   }
 }
 
-/** Compares the work of the steps of two jobs or steps, in any order. */
-function haveSameSteps({ steps: first = [] }: Work, { steps: second = [] }: Work): boolean {
-  const essence = ({ params = {}, after = [], when = "", onlyIf = {}, ...step }: StepSpec) => [
-    STEP_FIELDS.map((field) => step[field] || undefined),
-    params,
-    new Set(after),
-    /FAILURE|ALWAYS/.exec(when.toUpperCase())?.[0],
-    { field: "", ...onlyIf },
-  ];
-  const isSame = (a: StepSpec, b: StepSpec) =>
-    a.name === b.name && isDeepStrictEqual(essence(a), essence(b)) && haveSamePayload(a, b) && haveSameSteps(a, b);
-  return first.length === second.length && first.every((a) => second.some((b) => isSame(a, b)));
-}
-
-/** Whether an ended job is this schedule after its last occurrence, on a cluster that has no dry runs. */
-function hasFinishedAs(spec: Spec, stored: StoredJob): boolean {
-  const { repeat, endTime } = spec;
-  if (!repeat || !stored.spec.repeat || !haveSamePayload(stored.spec, spec) || !haveSameSteps(stored.spec, spec)) return false;
-  const essence = ({
-    kind,
-    params = {},
-    repeat: { interval, count = 0, firstTime, fixedDelay = false, countRuns = false } = repeat,
-  }: Spec) => [{ kind, params, count, fixedDelay, countRuns }, milliseconds(interval), repeat.firstTime && firstTime];
-  // The job's state does not show whether it was cancelled early, because it is that of the last run.
-  const reachedCount = occurrencesOf(stored) >= (repeat.count || Infinity);
-  const reachedEnd =
-    Number(stored.spec.endTime) === Number(endTime) && Number(stored.endTime) + milliseconds(repeat.interval) >= Number(endTime);
-  return (reachedCount || reachedEnd) && isDeepStrictEqual(essence(stored.spec), essence(spec));
-}
-
-/** Also uses the number of the last run, because the counts cover only the runs that are still retained. */
-function occurrencesOf({ counts = {}, run }: StoredJob): number {
-  const retained = Object.values(counts).reduce((sum, count) => sum + count, 0);
-  return Math.max(retained, run ? Number(run.runId.split("/")[1]) + 1 + (counts.skipped ?? 0) : 0);
-}
-
-/** An older cluster sends no reasons, so its texts are matched. Any further violation is still an error. */
+/** Any further violation is still an error. */
 function hasNoOccurrence(error: unknown): error is CallError {
   if (!(error instanceof CallError) || error.reason !== "INVALID_ARGUMENT") return false;
-  if (error.fieldReasons.some(Boolean)) return error.fieldReasons.every((reason) => reason === "NO_OCCURRENCE");
-  return error.message.match(/leaves no occurrence|never fires after/g)?.length === error.fields.length;
+  return error.fieldReasons.length > 0 && error.fieldReasons.every((reason) => reason === "NO_OCCURRENCE");
 }

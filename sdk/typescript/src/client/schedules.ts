@@ -5,7 +5,6 @@ import type { JobDefinition } from "../definition.js";
 import { message } from "../encode.js";
 import { CallError, invalidArgument } from "../errors.js";
 import { type Fields, path } from "../http/json.js";
-import { EDITED_SCHEDULES } from "../http/levels.js";
 import { type CronSchedule, type JobOptions, withDefaults } from "../options.js";
 import { milliseconds } from "../time.js";
 import { type Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions } from "./api.js";
@@ -78,7 +77,6 @@ export class Schedules {
     const call = { signal, requestId, requestTimeout };
     const job = { definition, payload, options: { ...given, onConflict: "REPLACE" as const } };
     const { jobId, ...outcome } = await this.#submitter.one(job, call, async (fields: Fields) => {
-      await this.#api.require(EDITED_SCHEDULES, call);
       // The submit would replace a job of any type.
       if (!this.#api.transport.isRecording) await this.#active(String(fields.node_group), String(fields.task_id), call);
       return { ...fields, on_conflict: "CONTINUE" };

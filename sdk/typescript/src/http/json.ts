@@ -16,7 +16,7 @@ export const CHECKPOINT_BYTES = byteFields("payload", "result", "value");
  * Parses a response. Each JSON payload and result becomes a `Buffer` with its exact bytes, because JavaScript would turn
  * `{"b":1,"1":2.0}` into `{"1":2,"b":1}`. Until the rest is parsed, its place holds its index.
  */
-export function parseResponse(text: string, restore = restoreAsBytes, { names, pattern } = JOB_BYTES): unknown {
+export function parseResponse(text: string, { names, pattern } = JOB_BYTES): unknown {
   const values: Buffer[] = [];
   let [rest, from] = ["", 0];
   for (pattern.lastIndex = 0; pattern.test(text); pattern.lastIndex = from) {
@@ -26,7 +26,7 @@ export function parseResponse(text: string, restore = restoreAsBytes, { names, p
     values.push(Buffer.from(text.slice(start, from)));
   }
   const response = JSON.parse(rest + text.slice(from));
-  if (values.length) restoreAll(response, names, values, restore);
+  if (values.length) restoreAll(response, names, values);
   return response;
 }
 
@@ -51,22 +51,12 @@ function endOfString(text: string, start: number): number {
   return text.length;
 }
 
-function restoreAll(fields: Fields, names: string[], values: Buffer[], restore: typeof restoreAsBytes): void {
+function restoreAll(fields: Fields, names: string[], values: Buffer[]): void {
   for (const name of Object.keys(fields)) {
     const member = fields[name];
-    if (typeof member === "object" && member !== null) restoreAll(member as Fields, names, values, restore);
-    else if (typeof member === "number" && names.includes(name)) restore(fields, name, values[member] as Buffer);
+    if (typeof member === "object" && member !== null) restoreAll(member as Fields, names, values);
+    else if (typeof member === "number" && names.includes(name)) fields[name] = values[member];
   }
-}
-
-function restoreAsBytes(fields: Fields, name: string, value: Buffer): void {
-  fields[name] = value;
-}
-
-/** The untyped API exposes whole responses, in which the value is parsed and its exact bytes are in the base64 field. */
-export function restoreAsJson(fields: Fields, name: string, value: Buffer): void {
-  fields[name] = JSON.parse(value.toString());
-  fields[`${name}_base64`] ??= value.toString("base64");
 }
 
 /** Returns the bytes of a payload or result in a response, given its text and its base64 field. */

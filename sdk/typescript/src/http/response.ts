@@ -1,7 +1,7 @@
 /** Distinguishes the cluster's responses from foreign ones, such as a proxy's error page, by sdk/conformance/rules/responses.json. */
 import { CallError, invalidFields, redact, type Violation } from "../errors.js";
 import type { HttpResponse } from "./exchange.js";
-import { CHECKPOINT_BYTES, type Fields, parseResponse, restoreAsJson } from "./json.js";
+import { CHECKPOINT_BYTES, type Fields, parseResponse } from "./json.js";
 
 /** The request that a response belongs to. */
 export interface Call {
@@ -10,8 +10,6 @@ export interface Call {
   body?: object;
   /** Makes a web page a final error, because it probably means that the address is wrong. */
   isFirstPoll?: boolean;
-  /** Returns JSON payloads and results parsed, and not as bytes. */
-  isUntyped?: boolean;
 }
 
 interface ErrorBody {
@@ -34,7 +32,7 @@ const REQUIRED_FIELDS = Object.entries({
   "POST jobs": "outcome",
   "POST jobs/batch": "results",
   "POST report": "logs",
-  "POST hear": "feedback",
+  "POST poll-feedback": "feedback",
   "POST emit": "items",
   "POST inputs": "inputs",
   "POST checkpoints/(read|write)": "execution",
@@ -58,8 +56,6 @@ const REQUIRED_FIELDS = Object.entries({
   "POST groups/[^/]+/(pause|resume)": "changed",
   "POST groups/[^/]+/cancel-waiting": "cancelled",
   "POST crons/preview": "instants",
-  "GET cluster": "nodes",
-  "POST clients": "client_id",
   "POST job-sets/[^/]+/declare": "renew_after",
 }).map(([route, field]) => ({ route: new RegExp(`^${route.replace(" ", " /v1/")}$`), field }));
 
@@ -103,7 +99,7 @@ export function rejectsContent(error: unknown): boolean {
 function parseObject(text: string, call: Call): Fields | undefined {
   const fields = call.path.includes("/checkpoints") ? CHECKPOINT_BYTES : undefined;
   try {
-    return /^\s*\{/.test(text) ? (parseResponse(text, call.isUntyped ? restoreAsJson : undefined, fields) as Fields) : undefined;
+    return /^\s*\{/.test(text) ? (parseResponse(text, fields) as Fields) : undefined;
   } catch {
     return undefined;
   }

@@ -41,7 +41,6 @@ export class LocalCheckpoints {
     const { name = "", result, cursor } = request;
     if (result) return this.#put(name, "RESULT", { value: Buffer.from(result.value_base64, "base64") });
     if (cursor) return this.#put(name, "CURSOR", { value: Buffer.from(cursor.value_base64, "base64"), sequence: cursor.sequence });
-    if (request.snooze && request.keep_running) return { compared_waits: true };
     if (!request.at_most_once) return this.#firstOf(request);
     this.isAtMostOnce = true;
     return {};

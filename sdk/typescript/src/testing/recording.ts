@@ -70,7 +70,6 @@ export class RecordingTransport implements ClientTransport {
 
   #respond({ method, path, json = "", requestId = "" }: Request): Fields {
     const route = `${method} ${path}`;
-    if (route === "GET /v1/cluster") return { feature_level: Infinity };
     if (requestId.length > ID_CHARS_MAX)
       throw new CallError(
         "INVALID_ARGUMENT",

@@ -9,12 +9,11 @@ import { checkCodec, checkValidator } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
 import type { Checkpoint } from "../client/records.js";
 import { type Codec, type Validator, ValueType } from "../codecs.js";
-import { CallError, Failed, messageOf, Parked, SignalTimeout } from "../errors.js";
+import { Failed, messageOf, Parked, SignalTimeout } from "../errors.js";
 import { type Fields, toRecord } from "../http/json.js";
-import { CHECKPOINTS, explainOldCluster, lacksCall, UPGRADE } from "../http/levels.js";
 import { type Duration, formatDuration, onAbort } from "../time.js";
 import type { LogWriter } from "./job-log.js";
-import { checkSignals, defaultName, isMember, LEVEL_PROBE, RECEIVE_ANY_LEVEL, type Received, toWait } from "./receive-any.js";
+import { checkSignals, defaultName, isMember, type Received, toWait } from "./receive-any.js";
 import type { StepCall } from "./step-channel.js";
 import { flatten, HEAD_START_MS, IDLE_WARNING, RACE_ADVICE, TICK_MS, WaitOrder } from "./wait-order.js";
 
@@ -81,8 +80,6 @@ export class Checkpoints {
   #onceCount = 0;
   readonly #order: WaitOrder;
   #hasJobReturned = false;
-  /** Whether the cluster is known to take several waits at a time. */
-  #comparesWaits = false;
   /** What calls throw after the job's function has failed. */
   #closed?: Error;
   /** Whether a stop has kept work from starting. */
@@ -192,7 +189,6 @@ export class Checkpoints {
       const planned = toWait(name, signals, formatTimeout(timeout), this.#entries.get(name)?.stored);
       for (const alternative of planned.alternatives ?? []) await this.#claim(alternative.name, "SIGNAL");
       this.#order.combine(name, members);
-      if (signals.length > 1 && !this.#order.ended.has(name)) await this.#requireComparedWaits(subject);
       // Concurrent waits must not be sent before this one has joined them.
       this.#order.noteActivity(TICK_MS);
       return planned;
@@ -326,17 +322,6 @@ export class Checkpoints {
     this.#order.record(compared_waits ? waits : [], checkpoint ? toRecord(checkpoint) : undefined);
   }
 
-  async #requireComparedWaits(subject: string): Promise<void> {
-    if (this.#comparesWaits) return;
-    this.#checkCanStart();
-    const response = await this.#send(subject, LEVEL_PROBE, this.signal).catch((error: unknown) => {
-      const isRejected = error instanceof CallError && ["CHECKPOINT_REJECTED", "INVALID_ARGUMENT"].includes(error.reason);
-      if (!isRejected && !lacksCall(error)) throw error;
-    });
-    if (!response?.compared_waits) throw new Error(`receiveAny needs feature level ${RECEIVE_ANY_LEVEL}; ${UPGRADE}`);
-    this.#comparesWaits = true;
-  }
-
   /** Checks the use of a name, and records it. */
   async #claim(name: string, kind: Entry["kind"]): Promise<Entry> {
     checkName(name, "name");
@@ -389,13 +374,7 @@ export class Checkpoints {
     signal.throwIfAborted();
     const { done, total } = this.log.lastProgress ?? {};
     const request = { ...fields, progress_done: done, progress_total: total };
-    const response = await this.call("checkpoints/write", request, signal).catch((error: unknown) => {
-      // An older server lacks the field.
-      const isInvalid = error instanceof CallError && error.reason === "INVALID_ARGUMENT";
-      if (!fields.concurrent_waits || !isInvalid || this.#comparesWaits) throw error;
-      return this.call("checkpoints/write", { ...request, concurrent_waits: undefined }, signal);
-    });
-    if (fields.concurrent_waits && !response.compared_waits) this.log.add("WARN", `the cluster takes one wait at a time; ${RACE_ADVICE}`);
+    const response = await this.call("checkpoints/write", request, signal);
     if (!response.park) return response;
     // This replaces the failure of a concurrent call, because the cluster parks the run whatever its outcome is.
     this.halt = new Parked(`${subject}: the run is parked`);
@@ -424,8 +403,7 @@ export class Checkpoints {
       return await action();
     } catch (error) {
       if ((this.#closed && error === this.#closed) || (this.signal.aborted && error === this.signal.reason)) throw error;
-      const cause = explainOldCluster(CHECKPOINTS, error);
-      this.halt ??= new Failed(`${subject}: ${messageOf(cause)}`, { cause });
+      this.halt ??= new Failed(`${subject}: ${messageOf(error)}`, { cause: error });
       throw this.halt;
     }
   }

@@ -99,9 +99,9 @@ export class JobContext<Payload = unknown> {
     return this.#member && [String(this.fencingToken), this.#member.node_group, this.#member.identity].map(encodeURIComponent).join();
   }
 
-  /** The retries that remain if this execution throws. It is undefined if the cluster is too old to report it. */
-  get retriesLeft(): number | undefined {
-    return this.#channel.isMarked ? 0 : (this.#push.retries_left ?? undefined);
+  /** The retries that remain if this execution throws. */
+  get retriesLeft(): number {
+    return this.#channel.isMarked ? 0 : (this.#push.retries_left ?? 0);
   }
 
   /** The job's params, including its secret params. They do not appear when the context is logged. */
@@ -228,7 +228,7 @@ export class JobContext<Payload = unknown> {
 
   /**
    * Like `receive`, for the first of several signals. Later executions get the same winner. The other signals stay unread, and never
-   * park the run. The cluster needs feature level 17.
+   * park the run.
    */
   receiveAny<Value = unknown>(signals: readonly string[], options: ReceiveOptions<Value> = {}): Promise<Received<Value>> {
     return this.#openCheckpoints().receiveAny(signals, options);

@@ -9,7 +9,7 @@ import type { ErrorOrigin, ExecutionResult, Line } from "./protocol.js";
 export interface StoredResult {
   result: ExecutionResult;
   lines: Line[];
-  /** It is outside the result, which an earlier release would send unchanged to a cluster that may reject the field. */
+  /** It is added to the result when that is sent, cut to the cluster's limit. */
   origin?: ErrorOrigin;
 }
 

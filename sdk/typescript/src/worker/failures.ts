@@ -18,8 +18,8 @@ export interface JobFailure {
   error: unknown;
   /** `crash` means that the child process of an isolated job died. */
   cause: "error" | "timeout" | "crash";
-  /** The retries that follow, which are 0 whenever this failure ends the run. It is undefined if the cluster is too old to report it. */
-  retriesLeft?: number;
+  /** The retries that follow, which are 0 whenever this failure ends the run. */
+  retriesLeft: number;
 }
 
 /** Receives each failed execution, but no cancellation, interruption or wait. The job's result does not wait for it. */

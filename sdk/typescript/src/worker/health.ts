@@ -15,7 +15,7 @@ export interface Health {
 
 /** Returns a request listener for `node:http` that serves `/livez` and `/readyz` with 200, or with 503 and the reason. */
 export function healthHandler(worker: { readonly health: Health }): (request: IncomingMessage, response: ServerResponse) => void {
-  is.satisfying("a Worker or TaskTracker", (value) => "health" in Object(value))(worker, "worker");
+  is.satisfying("a Worker", (value) => "health" in Object(value))(worker, "worker");
   return (request, response) => {
     const { live, ready, reason } = worker.health;
     const probe = /^[^?]*\/(livez|readyz)(\?|$)/.exec(request.url ?? "")?.[1];

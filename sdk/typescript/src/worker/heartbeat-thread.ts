@@ -26,7 +26,7 @@ const sleeper = new Int32Array(new SharedArrayBuffer(4));
 function check() {
   for (let next; (next = receiveMessageOnPort(port)); ) {
     const { id, until, pollNumber, blockMsMax, announced } = next.message;
-    if (until) leases.set(id, { until, pollNumber, blockMsMax, failures: 0, isSending: false, full: true });
+    if (until) leases.set(id, { until, pollNumber, blockMsMax, failures: 0, isSending: false });
     else if (announced) leases.get(id).announced = announced;
     else leases.delete(id);
   }
@@ -44,12 +44,11 @@ async function extend(lease) {
   lease.isSending = true;
   sending++;
   const usesLastAnswer = Math.floor(lease.failures / endpoints.length) % 2 === 0;
-  // With "full", the cluster gives new jobs to other processes. The first release rejects that field.
-  const body = { ...poll, poll_number: Math.max(poll.poll_number, read(lease.pollNumber)), full: lease.full };
+  // With "full", the cluster gives new jobs to other processes.
+  const body = { ...poll, poll_number: Math.max(poll.poll_number, read(lease.pollNumber)), full: true };
   const status = await send(endpoints[lease.failures % endpoints.length], credentials, body, usesLastAnswer).catch(() => 0);
   lease.isSending = false;
   sending--;
-  if (status === 400) lease.full = undefined;
   if (status !== 200) lease.failures++;
   else if (canExtend()) Atomics.store(lease.until, 0, BigInt(until));
 }

@@ -14,14 +14,6 @@ export interface Received<Value = unknown> {
   payload: Value;
 }
 
-export const RECEIVE_ANY_LEVEL = 17;
-
-/**
- * A request that changes nothing. An older cluster would park the run for the lead alone, but it rejects this snooze of 367 days, because
- * it ignores `keep_running`.
- */
-export const LEVEL_PROBE = { snooze: "31708800s", keep_running: true };
-
 export function defaultName(signals: readonly string[]): string {
   return Array.isArray(signals) ? [...signals].sort().join("+") : "";
 }

@@ -21,6 +21,9 @@ const BATCH_CHARS_MAX = 1 << 20;
 const BATCH_ITEMS_MAX = 1000;
 const REJECTION_BYTES_MAX = 4096;
 
+/** The limit for each text of an error's origin, until a poll reports the cluster's. */
+const ORIGIN_BYTES_MAX = 256;
+
 export class Reporter {
   /** The results that the cluster has not acknowledged, by execution id and oldest first, each with its monotonic time. */
   readonly unacknowledged = new Map<string, { result: ExecutionResult; origin?: ErrorOrigin; since: number }>();
@@ -31,8 +34,7 @@ export class Reporter {
   readonly #isolated = new Set<string>();
   #timer?: NodeJS.Timeout;
   #isSending = false;
-  /** It is 0 if the cluster accepts no error origins, and unknown until the first poll has returned. */
-  #originBytesMax?: number;
+  #originBytesMax = ORIGIN_BYTES_MAX;
   #resultLinesBytesMax = 0;
   #progressMessageBytesMax = 0;
 
@@ -56,11 +58,9 @@ export class Reporter {
   }
 
   setLimits(limits: PollResponse["limits"]): void {
-    const isFirst = this.#originBytesMax === undefined;
-    this.#originBytesMax = limits?.error_origin_bytes_max ?? 0;
+    this.#originBytesMax = limits?.error_origin_bytes_max ?? ORIGIN_BYTES_MAX;
     this.#resultLinesBytesMax = limits?.result_lines_bytes_max ?? 0;
     this.#progressMessageBytesMax = limits?.progress_message_bytes_max ?? 0;
-    if (isFirst) this.#wake();
   }
 
   openLog(execution: string, bytesMax: number): JobLog {
@@ -107,10 +107,9 @@ export class Reporter {
     this.#isSending = false;
   }
 
-  /** Log lines wait for their timer, unless a request is due anyway. A stored result with an origin waits for the limit of origins. */
+  /** Log lines wait for their timer, unless a request is due anyway. */
   #pending(): string[] {
-    const lacksLimit = (execution: string) => this.#originBytesMax === undefined && this.unacknowledged.get(execution)?.origin;
-    const isBatched = (execution: string) => !this.#isolated.has(execution) && !lacksLimit(execution);
+    const isBatched = (execution: string) => !this.#isolated.has(execution);
     const ended = [...this.returning.keys(), ...this.unacknowledged.keys()].filter(isBatched);
     return ended.length || !this.#timer ? [...new Set([...ended, ...[...this.#dirtyLogs.keys()].filter(isBatched)])] : [];
   }
@@ -167,10 +166,9 @@ export class Reporter {
 
   async #settle(executions: string[], logs?: Map<string, JobLog>): Promise<void> {
     await this.#return(select(this.returning, executions));
-    const bytesMax = this.#originBytesMax;
     const results = select(this.unacknowledged, executions).map(([execution, { result, origin }]) => ({
       ...result,
-      error_origin: origin && bytesMax ? limitOrigin(origin, bytesMax) : undefined,
+      error_origin: origin && limitOrigin(origin, this.#originBytesMax),
       lines: logs?.get(execution)?.lines,
     }));
     for (const batch of batches(results)) await this.#complete(batch);

@@ -13,7 +13,6 @@ const DECLARE_DELAY_MS_MAX = 30_000;
 
 const STORED_IS_UNCHANGED = "a stored schedule of that name is left unchanged until you cancel it or a schedule set prunes it";
 const DEFINE_ONCE = "define it in one place, or the worker and `raftsman apply` keep overwriting each other";
-const NEEDS_UPGRADE = "pruning needs feature level 14; upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
 
 export class Registrar {
   readonly #registered: (TaskKey & { job: PreparedJob })[] = [];
@@ -58,9 +57,7 @@ export class Registrar {
           this.log.write("warn", `the schedule "${taskId}" of ${nodeGroup} was pruned because no process declares it`);
         await Promise.all(missing.map((task) => this.#restore(task, signal)));
       } catch (error) {
-        const isUnsupported = error instanceof CallError && error.reason === "PATH_UNKNOWN";
-        const problem = isUnsupported ? `${NEEDS_UPGRADE} (${error.message})` : messageOf(error);
-        if (!signal.aborted) this.log.retrying(`cannot declare the schedules of "${set}": ${problem}`);
+        if (!signal.aborted) this.log.retrying(`cannot declare the schedules of "${set}": ${messageOf(error)}`);
         delay = Math.min(Math.max(2 * delay, BACKOFF_MS_MIN), interval);
       }
     }

@@ -2,7 +2,6 @@
 import { setMaxListeners } from "node:events";
 import { CallError, Failed, isDenied, messageOf, type StopCode, Stopped } from "../errors.js";
 import { type Fields, path } from "../http/json.js";
-import { BREAKERS, COMPOSITION, checkLevel, FeatureLevel, featureOf, GATES, lacksCall } from "../http/levels.js";
 import { exceedsProxyLimit, isOutage } from "../http/response.js";
 import { persist } from "../http/retry.js";
 import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Response, type Transport } from "../http/transport.js";
@@ -75,7 +74,6 @@ export class Session {
   /** Aborts the first poll, for which a drain waits only briefly unless its response is downloading. */
   readonly #connecting = new AbortController();
   readonly #reporter: Reporter;
-  readonly #level: FeatureLevel;
   readonly #lease: Lease;
   readonly #samples: Samples;
   readonly #running = new Map<string, Execution>();
@@ -100,7 +98,6 @@ export class Session {
     const send = async <T>(route: string, fields: Fields) =>
       (await transport.call<T>({ method: "POST", path: path(route), body: { ...member, ...fields }, signal, isSingleRound: true })).value;
     this.#reporter = new Reporter(send, signal, log, store);
-    this.#level = new FeatureLevel(transport);
     this.#lease = new Lease(transport, log, settings.eventLoopBlockMsMax, () => this.#enforceDeadlines());
     this.#samples = new Samples(() => ({ running: this.#running.size, slots: settings.concurrency, fail_store_bytes: store?.size() ?? 0 }));
   }
@@ -210,7 +207,7 @@ export class Session {
         this.#terminate(value);
         isPaused = false;
       } catch (error) {
-        // The JobTracker may be older, or the session may have ended. The next poll reports any lasting problem.
+        // The session may have ended. The next poll reports any lasting problem.
         isPaused = !isOutage(error);
       }
     };
@@ -311,18 +308,14 @@ export class Session {
   #stepCall(execution: string, jobSignal: AbortSignal): StepCall {
     const { node_group, identity } = this.settings.member;
     const send: StepCall = async (route, fields, signal) => {
-      const feature = route === "emit" ? featureOf([fields]) : undefined;
-      if (feature === GATES || feature === BREAKERS) await this.#level.require(feature, { signal });
       const request = { method: "POST", path: `/v1/${route}`, body: { node_group, identity, execution, ...fields }, signal } as const;
       const { value } = await this.settings.transport.call<Fields>({ ...request, isSingleRound: true });
-      // An older leader ignores the options of a step. Failing the execution discards the steps.
-      if (feature && feature.level >= COMPOSITION.level) checkLevel(feature, Number(value.feature_level ?? 0));
       return value;
     };
     return (route, fields, signal = jobSignal) => {
       const onError = (error: unknown) => {
         const canSplit = exceedsProxyLimit(error) && Array.isArray(fields.items) && fields.items.length > 1;
-        if (canSplit || lacksCall(error) || !(isOutage(error) || isCredentialError(error))) throw error;
+        if (canSplit || !(isOutage(error) || isCredentialError(error))) throw error;
         this.#warn(route, error);
       };
       return persist(() => send(route, fields, signal), onError, signal);

@@ -6,7 +6,7 @@
 import type { Checkpoint } from "../client/records.js";
 import type { Fields } from "../http/json.js";
 
-export const RACE_ADVICE = "waits race only if they begin together on an upgraded cluster; otherwise use receive with a timeout";
+export const RACE_ADVICE = "waits race only if they begin together; otherwise use receive with a timeout";
 export const IDLE_WARNING =
   "the run parks for its remaining waits; if they have lost a race, cancel them with abortSignal, or do the later work in once";
 
