@@ -23,7 +23,6 @@ from cluster_cases import (
     frozen_follower,
     headroom,
     log_entries,
-    released,
     restarts,
     samples,
     schedules,
@@ -51,14 +50,9 @@ def main() -> int:
     parser.add_argument("--only", action="append", choices=PARTS, help="run only this part; repeatable")
     parser.add_argument("-k", dest="words", action="append", default=[], help="run only the value, schedule and checkpoint cases with this text")
     parser.add_argument("--full-size", action="store_true", help="use 10 kills, 1,000 snoozes and 10,000 parked runs in the checkpoint stories")
-    parser.add_argument("--record", type=Path, metavar="FOLDER", help="record the released drivers in this folder instead; record.sh uses this")
     arguments = parser.parse_intermixed_args()
     exit_on_signals()
     raftsman, sdks = arguments.raftsman.resolve(), [Sdk.at(folder.resolve()) for folder in arguments.sdk]
-    if arguments.record:
-        drivers = [Sdk.at(file.parent) for file in sorted(arguments.record.glob("*/conformance.json"))]
-        released.record(drivers, sdks, raftsman, arguments.record)
-        return 0
     results = [run_part(part, sdks, raftsman, arguments.words, full_size=arguments.full_size) for part in arguments.only or PARTS]
     return 0 if all(results) else 1
 

@@ -36,9 +36,8 @@ GENERATED_AT_A_TIME, STORIES_AT_A_TIME = 10, 4
 # The generated cases of the quick run. Every job depends on these calls.
 QUICK_CASES = {"client meets faults on submit", "worker meets faults on poll", "worker meets faults on complete", "checkpoint requests",
                "worker meets faults on write_checkpoint", "listener meets faults on feedback", "health from startup to drain",
-               "checkpoint loop sees SIGTERM", "error origin names the application", "error origin is not sent to an older cluster",
-               "samples count each outcome", "samples are not sent to an older cluster", "last log lines travel with the result",
-               "last log lines precede the result on an older cluster", "last log lines that fail in a result are sent separately",
+               "checkpoint loop sees SIGTERM", "error origin names the application", "samples count each outcome",
+               "last log lines travel with the result", "last log lines that fail in a result are sent separately",
                "last log lines that a proxy rejects do not hold back the result"}
 DURATIONS = Durations()
 

@@ -83,7 +83,7 @@ def check(sdk: Sdk, api: Api, folder: Path, messages: list[str]) -> None:
             assert len(ids) == int(problem["runs"]), f"a problem that counts {problem['runs']} runs selects {len(ids)}"
             # On a busy host, the call can time out. This client then repeats it with the same idempotency key.
             with contextlib.closing(Connection(api.environment)) as connection:
-                connection.call("jobs/act", {"act": "RETRY", "ids": ids})
+                connection.call("jobs/bulk", {"act": "RETRY", "ids": ids})
         worker.wait(lambda: len(worker.events["returned"]) >= 2 * JOBS, "runs the retries")
         worker.drain()
     starts = Counter(event["task_id"] for event in worker.events["began"])

@@ -1,4 +1,4 @@
-"""A running job can submit to a full node group, because its SDK names the execution. An older server ignores that name."""
+"""A running job can submit to a full node group, because its SDK names the execution."""
 
 from __future__ import annotations
 
@@ -12,11 +12,9 @@ from http import HTTPStatus
 from pathlib import Path
 from shlex import quote
 
-import python_kit
 from python_kit import dev_cluster
 from suite.driver import Sdk
 
-from . import released
 from .checkpoints.connection import Connection
 from .checkpoints.endings import wait
 from .checkpoints.worker import KIND, Worker
@@ -29,8 +27,7 @@ TASK_IDS = ("single", "batched")
 
 
 def run(sdks: list[Sdk], raftsman: Path, folder: Path) -> bool:
-    older = python_kit.run(released.RELEASES_FOLDER / "binary.sh", released.RELEASE).strip()
-    with dev_cluster(raftsman) as address, dev_cluster(older) as older_address:
+    with dev_cluster(raftsman) as address:
         with connect(address) as api:
             api.call("limits", {"changes": [{"name": "group_waiting_max", "value": 1}]})
         for name in ["shell", *(sdk.name for sdk in sdks)]:
@@ -38,7 +35,6 @@ def run(sdks: list[Sdk], raftsman: Path, folder: Path) -> bool:
         cases = {"shell": partial(check_shell, raftsman, address)}
         for sdk in sdks:
             cases[sdk.name] = partial(check_sdk, sdk, address, folder / f"{sdk.name}.log")
-            cases[f"{sdk.name} on the released server"] = partial(check_sdk, sdk, older_address, folder / f"{sdk.name}-released.log")
         return run_cases("submits from running jobs", cases)
 
 

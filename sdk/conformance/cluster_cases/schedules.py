@@ -9,12 +9,11 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 
-import python_kit
 from python_kit import dev_cluster, read_log, wait_until
 from suite.driver import Json, Sdk
 from suite.real import RealCluster
 
-from . import released, untyped
+from . import stored_values, untyped
 from .api import Api
 from .program import TIMEOUT_SECONDS, Program
 from .report import run_cases
@@ -26,10 +25,8 @@ CONCURRENCY = 12
 
 
 def run(sdks: list[Sdk], raftsman: Path, folder: Path, words: Sequence[str]) -> bool:
-    # `make test-sdk` has already put this binary into the cache.
-    release = python_kit.run(released.RELEASES_FOLDER / "binary.sh", released.RELEASE).strip()
-    with dev_cluster(raftsman) as current, dev_cluster(release) as old, RealCluster(raftsman, folder) as secured:
-        servers = {"current": Api({"RAFTSMAN_ADDR": current}), "released": Api({"RAFTSMAN_ADDR": old}), "secured": Api(secured.environment)}
+    with dev_cluster(raftsman) as current, RealCluster(raftsman, folder) as secured:
+        servers = {"current": Api({"RAFTSMAN_ADDR": current}), "secured": Api(secured.environment)}
 
         def check(sdk: Sdk, case: Json, server: str, group: str) -> None:
             token = {"RAFTSMAN_TOKEN": secured.token_for(group, *case["roles"], groups=[group])} if "roles" in case else {}
@@ -120,11 +117,13 @@ class Application:
         assert result["outcome"] != "REFUSED", f"the apply failed: {result}"
 
     def upgrade_sdk(self) -> None:
-        """Stores a schedule for every value as the released SDK sent it, and then lets the current SDK declare them all."""
-        values = values_of(self.sdk.name)
+        """Stores a schedule for every value in its stored form, and then lets the SDK declare them all."""
+        payloads = stored_values.payloads_of(self.sdk.name)
+        values = [case for case in values_of(self.sdk.name) if case["name"] in payloads]
+        assert values, f"no stored payload is from {self.sdk.name}"
         names = [case["name"].replace(" ", "-") for case in values]
         for name, case in zip(names, values, strict=True):
-            payload = released.payload_of(self.sdk.name, case["name"])
+            payload = payloads[case["name"]]
             self.api.submit(self.group, name, case["kind"], payload.text, content_type=payload.content_type, repeat={"interval": "3600s"},
                             on_conflict="REPLACE")
         self.start("upgraded", names)

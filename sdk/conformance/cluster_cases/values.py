@@ -10,7 +10,7 @@ from pathlib import Path
 from python_kit import read_log
 from suite.driver import Json, Sdk
 
-from . import released, untyped
+from . import stored_values, untyped
 from .program import Program
 from .report import run_cases
 from .typed_jobs import (
@@ -44,7 +44,7 @@ def run(sdks: list[Sdk], raftsman: Path, folder: Path, words: Sequence[str]) -> 
             for case in RULES["options"]:
                 cases[f"{name}: {case['name']}"] = partial(check_options, jobs, workers[tuple(case["options"])], case)
             cases[f"{name} does not quote a secret payload that it cannot decode"] = partial(check_secret, jobs, program)
-            cases |= released.cases(jobs, program)
+            cases |= stored_values.cases(jobs, program)
         for sdk in sdks:
             cases[f"{sdk.name}: strings without a payload type"] = partial(untyped.check_strings, jobs, sdk)
         return run_cases("values", cases, words)

@@ -1,15 +1,10 @@
-"""The mock cluster's checkpoints. Waits never end here; the cases on a real cluster cover that.
-
-Like a real cluster of its feature level, it ignores `concurrent_waits` and `keep_running`.
-"""
+"""The mock cluster's checkpoints. Waits never end here; the cases on a real cluster cover that, and concurrent waits."""
 
 from __future__ import annotations
 
 from .jobs import bytes_of
 from .trackers import Trackers
-from .values import ApiError, Json, milliseconds
-
-WAIT_MS_MAX = 366 * 86_400_000
+from .values import Json
 
 
 class Checkpoints:
@@ -21,8 +16,6 @@ class Checkpoints:
     def write(self, request: Json) -> Json:
         stored = self.trackers.job_of(request).spec.setdefault("checkpoints", [])
         response = {"execution": str(request["execution"]), "park": False}
-        if milliseconds(request.get("snooze", "0s")) > WAIT_MS_MAX:
-            raise ApiError(409, "CHECKPOINT_REJECTED", "the snooze was rejected: a wait may last at most 366 days")
         if "at_most_once" in request or "snooze" in request:
             return {**response, "park": "snooze" in request}
         checkpoint = next((each for each in stored if each["name"] == request["name"]), None)

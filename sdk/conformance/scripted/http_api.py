@@ -20,7 +20,7 @@ ROUTES = {
     "cluster": "GET /v1/cluster",
     "watch": "GET /v1/leadership",
     "declare": "POST /v1/job-sets/(?P<job_set>[^/]+)/declare",
-    "feedback": "POST /v1/hear",
+    "feedback": "POST /v1/poll-feedback",
     "signal": f"POST {JOB}/runs/(?P<number>[0-9]+)/signal",
     "write_checkpoint": "POST /v1/checkpoints/write",
     "read_checkpoints": "POST /v1/checkpoints/read",

@@ -9,8 +9,10 @@ from .values import ApiError, Json
 
 # A real cluster waits for one second. No rule depends on that, and a shorter wait speeds up the suite.
 POLL_WAIT = 0.2
-FEATURE_LEVEL = 16
-LIMITS = {"result_bytes_max": 65536, "error_bytes_max": 8192, "biz_log_bytes_max": 65536, "terminate_grace": "10s"}
+FEATURE_LEVEL = 19
+LIMITS = {"result_bytes_max": 65536, "error_bytes_max": 8192, "biz_log_bytes_max": 65536, "terminate_grace": "10s",
+          "error_origin_bytes_max": 256, "samples_per_poll_max": 100, "result_lines_bytes_max": 1000, "progress_message_bytes_max": 256,
+          "accepts_dismissed_results": True}
 
 
 @dataclass
@@ -54,8 +56,6 @@ class Trackers:
     def poll(self, request: Json) -> Json:
         session = self.session(request)
         number = request.get("poll_number", 0)
-        if request.get("samples") and not self.limits.get("samples_per_poll_max"):
-            raise ApiError(400, "INVALID_ARGUMENT", "samples: unknown field")
         session.samples.update({int(sample["number"]): sample for sample in request.get("samples", [])})
         overtaken = session.killed or number < session.newest
         if not overtaken:
@@ -144,8 +144,6 @@ class Trackers:
         return {"answers": answers}
 
     def report(self, request: Json) -> Json:
-        if any(each.get("message") for each in request.get("progress", [])) and not self.limits.get("progress_message_bytes_max"):
-            raise ApiError(400, "INVALID_ARGUMENT", "progress.message: unknown field")
         lines = [(log["execution"], log["lines"]) for log in request.get("logs", []) if log.get("lines")]
         return {"logs": [{"execution": execution, "up_to": each[-1]["number"]} for execution, each in lines]}
 
@@ -178,6 +176,7 @@ def push(job: Job, execution: Execution) -> Json:
         "node_group": spec.get("node_group", ""), "kind": spec.get("kind", ""), "content_type": "application/octet-stream",
         "payload": job.payload, "params": spec.get("params", {}), "attempt": job.attempt, "retries": job.retries,
         "reclaims": job.attempt - 1 - job.retries, "planned_time": "2031-04-05T06:07:08.009Z", "due_time": "2031-04-05T06:07:08.009Z",
-        "term": 1, **{name: spec[name] for name in ("run_timeout", "trace", "parent", "at_most_once", "retries_left") if name in spec},
+        "term": 1, "retries_left": spec.get("retries_left", 0),
+        **{name: spec[name] for name in ("run_timeout", "trace", "parent", "at_most_once") if name in spec},
         **({"has_checkpoints": True} if spec.get("checkpoints") else {}),
     }

@@ -145,8 +145,7 @@ def nested_retries() -> Iterator[Part]:
 
 
 def rejections() -> Iterator[Part]:
-    outcomes = {"CHECKPOINT_REJECTED": completed("EXECUTE_FAILED", error="~charge"), "INVALID_ARGUMENT": completed("EXECUTE_FAILED", error="~charge"),
-                "NODE_BEHIND": delivered("completed", execution="$e", error="~upgrade")}
+    outcomes = {"CHECKPOINT_REJECTED": completed("EXECUTE_FAILED", error="~charge"), "INVALID_ARGUMENT": completed("EXECUTE_FAILED", error="~charge")}
     for reason, outcome in outcomes.items():
         yield Part(reason, [*start_job(reason), inject(reason, WRITE, times="always"), script(once("charge")), outcome, no_call_returned()])
     fenced = "EXECUTION_UNKNOWN"
@@ -156,8 +155,6 @@ def rejections() -> Iterator[Part]:
 
 def races() -> Iterator[Part]:
     race = {"op": "receive_any", "signals": ["approved", "rejected"], "name": "decision", "type": "integer"}
-    no_wait_began = {"expect_total": {"request": {"call": WRITE, "execution": "$e", "name": "decision"}, "times": 0}}
-    yield Part("receive_any on an older cluster", [*start_job("older"), script(race), completed("EXECUTE_FAILED", error="~upgrade"), no_wait_began])
     members = [{"name": "decision", "kind": "SIGNAL", "signal": "approved", "pending": True, "preceded_by": "decision:rejected"},
                stored("decision:rejected", "SIGNAL", signal="rejected")]
     yield Part("finished receive_any sends nothing", [*start_job("decided", checkpoints=members), script(race),

@@ -45,7 +45,7 @@ def client_cases(sdk: Sdk) -> Iterator[Case]:
 
 def shared_requests(sdk: Sdk) -> Iterator[Part]:
     yield Part("invalid job", [{"submit_concurrently": {"cron": "never"}, "others": {"cron": "@daily"}, "error": {"reason": "INVALID_ARGUMENT"}}])
-    # A scoped token, an older cluster or a firewall rejects a whole request because of one job.
+    # A scoped token, an invalid field or a firewall rejects a whole request because of one job.
     for fault in ("PERMISSION_DENIED", "INVALID_ARGUMENT", "403 page"):
         error = {"message": "~403"} if fault == "403 page" else {"reason": fault}
         rejection = inject(fault, "submit", times="always", containing="forbidden")

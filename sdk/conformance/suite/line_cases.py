@@ -13,17 +13,13 @@ from .driver import Json
 from .steps import CLEAR_FAULTS, READY, delivered, inject, send, start_job, start_worker
 
 JOBS = 4
-ACCEPTS_LINES: Json = {"cluster": {"limits": {"result_lines_bytes_max": 1000}}}
 NO_LINE_IN_A_RESULT: Json = {"request": {"call": "line", "sent_in": "complete"}, "times": 0}
 
 
 def line_cases() -> Iterator[Case]:
-    setup = [ACCEPTS_LINES, start_worker(), READY]
+    setup = [start_worker(), READY]
     steps = [*short_jobs("one", "two 🚚"), *successes(), *stored_lines("one", "two 🚚"), delivered("line", sent_in="complete")]
     yield Case("last log lines travel with the result", [Part("", steps)], setup)
-
-    steps = [*short_jobs("one"), *successes(), *stored_lines("one")]
-    yield Case("last log lines precede the result on an older cluster", [Part("", steps)], [start_worker(), READY], totals=[NO_LINE_IN_A_RESULT])
 
     # The text is within the limit only if it is counted in characters.
     steps = [*short_jobs("订" * 400), *successes(), *stored_lines("订" * 400)]

@@ -21,17 +21,15 @@ from .steps import (
     succeeded,
 )
 
-BYTES_MAX, FEW_BYTES_MAX = 256, 5
+FEW_BYTES_MAX = 5
 
 
 def origin_cases(sdk: Sdk) -> Iterator[Case]:
     connect = [start_worker(), READY]
-    yield Case("error origin names the application", list(places(sdk)), [limit(BYTES_MAX), *connect])
-    yield Case("error origin is not sent to an older cluster", [Part("", fail("older", "charge", None))], connect)
+    yield Case("error origin names the application", list(places(sdk)), connect)
     cut = [*fail("cut", "charge", "$origin"), {"expect_origin": "$origin", "bytes_max": FEW_BYTES_MAX}]
     yield Case("error origin is cut to the limit", [Part("", cut)], [limit(FEW_BYTES_MAX), *connect])
-    yield Case("error origin survives a restart", [restart(BYTES_MAX, {"file": "$file", "line": "$line"})])
-    yield Case("error origin of a stored result is not sent to an older cluster", [restart(0, None)])
+    yield Case("error origin survives a restart", [restart()])
 
 
 def places(sdk: Sdk) -> Iterator[Part]:
@@ -50,16 +48,16 @@ def places(sdk: Sdk) -> Iterator[Part]:
         delivered("completed", execution="$e", action="EXECUTE_LATER", error_origin=None)])
 
 
-def restart(bytes_max: int, origin: Json | None) -> Part:
-    """The worker is killed before its result is acknowledged. Its successor meets a cluster with this limit."""
-    connect = [start_worker(results_dir="$dir"), READY]
-    return Part("", [limit(BYTES_MAX), *connect, *start_job("stored"), inject("reset", "complete", times="always"), throw("$e", "charge", "order 7"),
-                     {"expect_request": {"call": "completed", "error_origin": {"file": "$file", "line": "$line"}}}, EXPECT_FAULTS,
-                     {"kill": True}, CLEAR_FAULTS, limit(bytes_max), {"start": True}, *connect,
+def restart() -> Part:
+    """The worker is killed before its result is acknowledged."""
+    connect, origin = [start_worker(results_dir="$dir"), READY], {"file": "$file", "line": "$line"}
+    return Part("", [*connect, *start_job("stored"), inject("reset", "complete", times="always"), throw("$e", "charge", "order 7"),
+                     {"expect_request": {"call": "completed", "error_origin": origin}}, EXPECT_FAULTS,
+                     {"kill": True}, CLEAR_FAULTS, {"start": True}, *connect,
                      delivered("completed", execution="$e", action="EXECUTE_EXCEPTION", error="~order 7", error_origin=origin)])
 
 
-def fail(task_id: str, place: str, origin: str | None) -> list[Json]:
+def fail(task_id: str, place: str, origin: str) -> list[Json]:
     execution = f"${task_id}"
     return [*start_job(task_id, execution), throw(execution, place, f"the {task_id} order is invalid"),
             delivered("completed", execution=execution, action="EXECUTE_EXCEPTION", error_origin=origin)]

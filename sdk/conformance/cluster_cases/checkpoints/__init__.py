@@ -10,12 +10,9 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-import python_kit
-from python_kit import dev_cluster
 from suite.driver import Json, Sdk
 from suite.real import RealCluster
 
-from .. import released
 from ..report import run_cases
 from . import endings
 from .connection import Connection
@@ -53,8 +50,7 @@ def run(sdks: list[Sdk], raftsman: Path, folder: Path, words: Sequence[str], *, 
     one_sdk = [sdk for sdk in sdks if sdk.name == "python"] or sdks[:1]
     healthy = [*suite.select("stories", one_sdk), *(case for file in SDK_FILES for case in suite.select(file, sdks))]
     passes = {"healthy": partial(suite.on_cluster, healthy, has_faults=False),
-              "faulty": partial(suite.on_cluster, suite.select("stories", one_sdk, " (with faults)"), has_faults=True),
-              "released": partial(suite.on_release, suite.select("released", sdks))}
+              "faulty": partial(suite.on_cluster, suite.select("stories", one_sdk, " (with faults)"), has_faults=True)}
     with contextlib.ExitStack() as stack:
         pool = ThreadPoolExecutor()
         # After an interrupt, the stack stops the servers, which also ends the cases.
@@ -115,12 +111,6 @@ class Suite:
             passed = self.run_all(cases, Setting(cluster.environment, folder, self.sizes, faults), stack)
             if passed and not self.words:
                 check_retention(cluster)
-        return passed
-
-    def on_release(self, cases: list[Case], folder: Path, stack: contextlib.ExitStack) -> bool:
-        with stack:
-            address = stack.enter_context(dev_cluster(python_kit.run(released.RELEASES_FOLDER / "binary.sh", released.RELEASE).strip()))
-            passed = self.run_all(cases, Setting({"RAFTSMAN_ADDR": address}, folder, self.sizes, None), stack)
         return passed
 
     def run_all(self, cases: list[Case], setting: Setting, stack: contextlib.ExitStack) -> bool:
