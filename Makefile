@@ -44,7 +44,7 @@ unexport MAKEFLAGS
 .PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-celery test-celery-upstream test-examples test-http-calls test-upgrade test-package test-containers test-monitoring test-git long
 .PHONY: jepsen jepsen-long jepsen-coverage simulation liveness test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench
-.PHONY: jepsen-simulated jepsen-clusters dist clippy test-runner debug-binary jst fault-binaries simulation-binary hurt
+.PHONY: jepsen-simulated jepsen-clusters dist clippy test-runner debug-binary jst fault-binaries simulation-binary
 .DEFAULT_GOAL := help
 
 # Prints each "##@" heading and each target with a "##" description, in the order of this file.
@@ -118,13 +118,12 @@ docs: ## build the manual as a searchable site in target/site
 	scripts/docs/build.sh
 
 test-sdk: $(if $(BINARY),,build) setup ## run the conformance tests on every packaged SDK (BINARY=, SDK="go rust", QUICK=1)
-	tests/released/binary.sh 11ab109 > /dev/null
 	scripts/test/test-sdk.sh $(if $(QUICK),--quick) $(or $(BINARY),$(RAFTSMAN)) $(SDK)
 
 test-console: $(if $(BINARY),,build) ## test the console in a browser (BINARY=, PARTS="common-tasks pages")
 	scripts/test/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
 
-test-upgrade: $(if $(BINARY),,build) jst ## check compatibility with the releases; needs root (BINARY=, PARTS="fixtures rust")
+test-upgrade: $(if $(BINARY),,build) jst ## check the data of all releases and the upgrade from the previous one; needs root (BINARY=, PARTS="fixtures rust")
 	scripts/test/setup-faults.sh
 	tests/released/test-upgrade.sh $(or $(BINARY),$(RAFTSMAN)) "$(DEBUG)/jst" $(PARTS)
 
@@ -171,7 +170,7 @@ test-http-calls: $(if $(BINARY),,build) ## verify signed calls with the Standard
 	scripts/test/test-http-calls.sh $(or $(BINARY),$(RAFTSMAN)) $(if $(CALLS),--calls $(CALLS))
 
 test-upgrade-all: PARTS := all
-test-upgrade-all: test-upgrade ## run `make test-upgrade` against all releases; needs root
+test-upgrade-all: test-upgrade ## add the Rust SDK and the Celery worker of the previous release to `make test-upgrade`; needs root
 
 test-package: package ## replace cron and form a cluster with the package in a minimal Debian; 6 min, needs root (RELEASE=1, BINARY=)
 	packaging/test.sh "$$(ls -t "$(CARGO_TARGET_DIR)"/package/*.deb | head -n 1)"
@@ -220,7 +219,7 @@ jepsen-long: jepsen ## run `make jepsen` with more seeds and workloads; 30 min, 
 
 jepsen-coverage: $(if $(BINARY),,build) fault-binaries ## run every workload and kind of fault on real clusters; 20 min, needs root (BINARY=, ONLY=cron,lists)
 	scripts/test/setup-faults.sh
-	released=$$(tests/released/binary.sh 32f28c6b) && $(FAULT_BINARIES)/jst coverage $(if $(ONLY),--only $(ONLY)) \
+	released=$$(tests/released/binary.sh --unoptimised 1002dbf2) && $(FAULT_BINARIES)/jst coverage $(if $(ONLY),--only $(ONLY)) \
 		--binary $(or $(BINARY),$(RAFTSMAN)) --failpoints-binary $(FAULT_BINARIES)/raftsman --released "$$released"
 
 simulation: simulation-binary ## simulate whole clusters on virtual time, each seed twice (FROM=, TO= or SECONDS=)
@@ -280,6 +279,3 @@ fault-binaries: setup
 simulation-binary:
 	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)/simulation" RUSTFLAGS="--cfg tokio_unstable" CARGO_PROFILE_RELEASE_OPT_LEVEL=2 \
 		CARGO_INCREMENTAL=$(or $(CARGO_INCREMENTAL),1) CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 cargo build --release -p raftsman-simulation --features simulation
-
-# The former name of `fault-binaries`.
-hurt: fault-binaries

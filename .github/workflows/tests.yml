@@ -20,28 +20,17 @@ defaults:
 
 jobs:
   prepare:
-    name: List the stages and build the released servers
+    name: List the stages
     runs-on: ubuntu-24.04
-    container: rust:1.95-bookworm
-    timeout-minutes: 360
+    timeout-minutes: 10
     outputs:
       commands: ${{ steps.list.outputs.commands }}
     steps:
       - uses: actions/checkout@v5
         with:
-          # Earlier releases are built from their commits.
-          fetch-depth: 0
           persist-credentials: false
-      - uses: ./.github/actions/setup
       - id: list
         run: echo "commands=[$(.ci/run --list | sed 's|.*|".ci/run &", |' | tr -d '\n')\"make test-all\"]" >> "$GITHUB_OUTPUT"
-      - uses: actions/cache@v5
-        with:
-          path: ~/.cache/raftsman/releases
-          key: releases-bookworm-${{ hashFiles('tests/released/versions.txt') }}
-          restore-keys: releases-bookworm-
-      - name: Build the released servers once, outside the time limit of .ci/run
-        run: awk '!/^#/ { print $1 }' tests/released/versions.txt | xargs -n 1 tests/released/binary.sh
 
   test:
     name: ${{ matrix.command }}
@@ -60,12 +49,8 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade tests build earlier SDKs from their commits.
+          # The upgrade tests build the previous release from its commit.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - uses: actions/cache/restore@v5
-        with:
-          path: ~/.cache/raftsman/releases
-          key: releases-bookworm-${{ hashFiles('tests/released/versions.txt') }}
       - run: ${{ matrix.command }}

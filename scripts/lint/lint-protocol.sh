@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints proto/ with buf (buf.yaml). With the argument `breaking`, it checks proto/ for breaking changes since each release instead.
+# Lints proto/ with buf (buf.yaml). With the argument `breaking`, it checks proto/ for breaking changes since the previous release instead.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 

@@ -13,8 +13,8 @@ MYPYPATH=tests:sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy
 MYPYPATH=tests:benches "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary --ignore-missing-imports tests/http_calls
 check benches/idle_workers/run.py benches/python_harness
 check tests/released/*.py
+MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary tests/released/three-nodes/*.py
 check packaging/*.py packaging/rehearsal/*.py
 check scripts/docs/*.py
-MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary tests/released/values
 MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary jepsen-style-tests/programs/python
 echo "mypy: ok"

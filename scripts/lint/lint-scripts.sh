@@ -17,7 +17,7 @@ fi
 git ls-files -z -- '*.sh' .ci/run packaging/raftsman-setup ':!tests/released/*/*' | xargs -0 shellcheck
 echo "shellcheck: ok"
 ruff check --quiet --exclude 'tests/released/*/*' .
-ruff check --quiet tests/released/values
+ruff check --quiet tests/released/three-nodes
 echo "ruff: ok"
 scripts/lint/lint-python.sh
 

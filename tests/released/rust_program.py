@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-DEPENDENCIES = ("anyhow", "bytes", "jiff", "prost", "prost_types", "serde", "serde_json", "tokio", "tonic")
+DEPENDENCIES = ("anyhow", "serde", "tokio")
 
 
 def library_flags() -> Iterator[str]:
@@ -35,5 +35,5 @@ def library_flags() -> Iterator[str]:
 
 if __name__ == "__main__":
     source, output = (Path(argument).resolve() for argument in sys.argv[1:])
-    flags = ["--edition=2024", '--cfg=feature="exhaustive"', *library_flags()]
+    flags = ["--edition=2024", *library_flags()]
     sys.exit(subprocess.call(["rustc", *flags, source, "-o", output], cwd=ROOT))
