@@ -121,8 +121,7 @@ func TestTLSAndTokens(t *testing.T) {
 	t.Run("jobs run through a token rotation", func(t *testing.T) {
 		tracker.ScheduleClient = submitter
 		raftsmantest.Start(t, tracker)
-		// The sticky key makes the scoped token read the feature level.
-		equal(t, must(echo.Run(ctx, submitter, "before", raftsman.Options{StickyKey: "a"})), "before")
+		equal(t, must(echo.Run(ctx, submitter, "before")), "before")
 		eventually(t, "the schedule exists", func() bool { _, err := submitter.Task(ctx, "trade", "report"); return err == nil })
 		check(os.WriteFile(w.path("token"), []byte(w.createToken("w2", "tasktracker")), 0o600))
 		w.run("auth", "revoke", tokenText.FindStringSubmatch(workerToken)[1])
@@ -163,7 +162,7 @@ func TestClientCertificateFromTheEnvironment(t *testing.T) {
 	t.Setenv("RAFTSMAN_CA_FILE", w.path("ca.pem"))
 	t.Setenv("RAFTSMAN_CERT_FILE", certFile)
 	t.Setenv("RAFTSMAN_KEY_FILE", keyFile)
-	equal(t, must(raftsman.New(proxy.Listener.Addr().String()).Cancel(testContext(t), "1.0")), "1 certificate")
+	equal(t, must(raftsman.New(proxy.Listener.Addr().String()).Job("1.0").Cancel(testContext(t), "")), "1 certificate")
 }
 
 // NewClient opens no connection.

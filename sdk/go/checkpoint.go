@@ -95,7 +95,7 @@ type Received[T any] struct {
 
 // ReceiveAny is like [Receive] for the first of several signals. The others stay unread, and later executions get the same outcome. The
 // default name of the checkpoint is the sorted signal names, joined by "+". If the payloads have different types, receive a []byte and
-// pass it to [Decode]. The cluster needs feature level 17.
+// pass it to [Decode].
 func ReceiveAny[T any](ctx context.Context, job *Execution, signals []string, params ReceiveParams) (none Received[T], _ error) {
 	write := receiveWrite(firstOf(params.Name, defaultRaceName(signals)), "", params.Timeout)
 	write.race = &signalRace{signals: slices.Clone(signals)}

@@ -28,7 +28,7 @@ func (j *JobHandle) Signal(ctx context.Context, name string, params SignalParams
 	request := post(j.path("signal"), object{"name": name}.set("payload_base64", payload), "run_id")
 	request.key = params.IdempotencyKey
 	err = j.client.request(ctx, request, &run)
-	return run.ID, checkpointsFeature.explain(err)
+	return run.ID, err
 }
 
 func encodeSignal(name string, payload any) ([]byte, error) {
@@ -55,7 +55,7 @@ func (j *JobHandle) Checkpoint(ctx context.Context, name string) (Checkpoint, er
 
 func (j *JobHandle) listCheckpoints(ctx context.Context, name string) (list CheckpointList, err error) {
 	err = j.client.request(ctx, get(withQuery(j.path("checkpoints"), object{}.set("name", name)), "checkpoints"), &list)
-	return list, checkpointsFeature.explain(err)
+	return list, err
 }
 
 // CheckpointList is the result of [JobHandle.Checkpoints].

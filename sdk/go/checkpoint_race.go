@@ -11,11 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 )
-
-// levelProbe changes nothing. A cluster with concurrent waits ignores this snooze, and an older one rejects it as too long.
-var levelProbe = checkpointWrite{operation: "snooze", delay: waitMax + 24*time.Hour, keepRunning: true}
 
 type signalRace struct {
 	signals []string
@@ -78,11 +74,6 @@ func (e *Execution) claimRace(ctx context.Context, write checkpointWrite) error 
 	if slices.ContainsFunc(members, func(member checkpointWrite) bool { return member.name == state.precededBy }) {
 		state.precededBy = "" // A retry has removed the earlier winner.
 	}
-	if state.ended == nil && len(members) > 1 {
-		if err := e.requireConcurrentWaits(ctx, write); err != nil {
-			return err
-		}
-	}
 	c.order.openRace(write, members, state)
 	return nil
 }
@@ -102,24 +93,4 @@ func (c *checkpointState) storedRace(name string) (state waitState) {
 		state.precededBy = decisive.PrecededBy
 	}
 	return state
-}
-
-// requireConcurrentWaits fails on a cluster that would park the run for the lead alone. It requires the mutex.
-func (e *Execution) requireConcurrentWaits(ctx context.Context, write checkpointWrite) error {
-	c := &e.checkpoints
-	if c.comparesWaits {
-		return nil
-	}
-	if err := e.checkCanWait(ctx); err != nil {
-		return err
-	}
-	response, err := e.steps.backend.writeCheckpoint(ctx, levelProbe)
-	if c.comparesWaits = err == nil && response.ComparedWaits; c.comparesWaits {
-		return nil
-	}
-	if err == nil || lacksCall(err) || errors.Is(err, ErrInvalid) || hasReason(err, "CHECKPOINT_REJECTED") {
-		err = fmt.Errorf("%s needs feature level %d; upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`",
-			receiveAnyFeature.name, receiveAnyFeature.level)
-	}
-	return c.failIfRejected(ctx, fmt.Errorf("%s: %w", write.subject(), err))
 }

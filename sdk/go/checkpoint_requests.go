@@ -4,7 +4,6 @@ package raftsman
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 )
@@ -22,8 +21,6 @@ type checkpointWrite struct {
 	keepRunning  bool
 	// race is set for ReceiveAny, whose members replace this wait in a request.
 	race *signalRace
-	// mustCompare forbids sending the first wait alone if the request is rejected.
-	mustCompare bool
 }
 
 func receiveWrite(name, signal string, timeout time.Duration) checkpointWrite {
@@ -83,12 +80,7 @@ func (w checkpointWrite) body() object {
 
 func (c clusterSteps) writeCheckpoint(ctx context.Context, write checkpointWrite) (response checkpointResponse, err error) {
 	err = c.send(ctx, apiPath("checkpoints", "write"), write.body(), "execution", &response)
-	// An older server lacks the field.
-	if len(write.concurrent) > 0 && !write.mustCompare && errors.Is(err, ErrInvalid) {
-		write.concurrent = nil
-		return c.writeCheckpoint(ctx, write)
-	}
-	return response, checkpointsFeature.explain(err)
+	return response, err
 }
 
 func (c clusterSteps) readCheckpoints(ctx context.Context) ([]Checkpoint, error) {
@@ -98,7 +90,7 @@ func (c clusterSteps) readCheckpoints(ctx context.Context) ([]Checkpoint, error)
 			Token       string `json:"next_page_token"`
 		}
 		err := c.send(ctx, apiPath("checkpoints", "read"), object{"page_token": token}, "execution", &response)
-		return response.Checkpoints, response.Token, checkpointsFeature.explain(err)
+		return response.Checkpoints, response.Token, err
 	}}
 	return pager.All(ctx)
 }

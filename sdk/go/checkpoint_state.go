@@ -32,17 +32,15 @@ type checkpointState struct {
 	open  openCalls
 	order waitOrder
 
-	// An older JobTracker does not report whether the job has the at-most-once option, so that neither of these is set.
+	// Only a run on a cluster may restart, so a simulation may have neither of these set.
 	hasAtMostOnceOption, mayRestart bool
 
 	// mutex is held while a wait is sent, so that no Once starts whose result the parked run could not store.
 	mutex     sync.Mutex
 	needsRead bool
-	// comparesWaits is set once the cluster is known to support concurrent waits.
-	comparesWaits bool
-	entries       map[string]*checkpointEntry
-	onceCount     int
-	nested        map[string]nestedCalls
+	entries   map[string]*checkpointEntry
+	onceCount int
+	nested    map[string]nestedCalls
 }
 
 // nestedCalls has the numbers of the calls that began while a failed Once ran.
@@ -243,9 +241,6 @@ func (e *Execution) sendCheckpoint(ctx context.Context, write checkpointWrite) (
 	response, err := e.steps.backend.writeCheckpoint(ctx, write)
 	if err != nil {
 		return none, e.checkpoints.failIfRejected(ctx, fmt.Errorf("%s: %w", write.subject(), err))
-	}
-	if len(write.concurrent) > 0 && !response.ComparedWaits {
-		e.Log("WARN", "the cluster takes one wait at a time; "+raceAdvice)
 	}
 	if response.Park {
 		// This replaces the failure of a concurrent call, because the cluster parks the run whatever its outcome is.

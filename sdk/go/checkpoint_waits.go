@@ -23,7 +23,7 @@ const (
 	// waitPollInterval is how often waits that must not park the run yet are sent again.
 	waitPollInterval = time.Second
 
-	raceAdvice  = "waits race only if they begin together on an upgraded cluster; otherwise use ReceiveAny, or Receive with a timeout"
+	raceAdvice  = "waits race only if they begin together; otherwise use ReceiveAny, or Receive with a timeout"
 	idleWarning = "the run parks for its remaining waits; if they have lost a race, use ReceiveAny, cancel them, or do the later work in Once"
 )
 
@@ -113,7 +113,7 @@ func (e *Execution) sendWaits(ctx context.Context) error {
 		members = append(members, wait.members()...)
 	}
 	write := members[0]
-	write.concurrent, write.keepRunning, write.mustCompare = members[1:], arePreceded && !mayPark, c.comparesWaits
+	write.concurrent, write.keepRunning = members[1:], arePreceded && !mayPark
 	response, err := e.sendCheckpoint(ctx, write)
 	if err == nil {
 		c.order.record(waits, response)

@@ -5,9 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
-	"math"
 	"slices"
-	"sync/atomic"
 	"time"
 )
 
@@ -60,7 +58,6 @@ type Client struct {
 	requestTimeout time.Duration
 	middleware     []SubmitMiddleware
 	logger         *slog.Logger
-	featureLevel   atomic.Int32
 	submits        *submitQueues
 }
 
@@ -81,9 +78,7 @@ func NewClient(config Config) (*Client, error) {
 		logger:         config.Logger,
 	}
 	client.submits = newSubmitQueues(client)
-	if client.transport.recorder = config.Recorder; config.Recorder != nil {
-		client.featureLevel.Store(math.MaxInt32)
-	}
+	client.transport.recorder = config.Recorder
 	return client, nil
 }
 

@@ -51,8 +51,7 @@ type Error struct {
 	retryAfter       time.Duration
 	cause            error
 
-	requiredRoles           string // The roles that may make the call, separated by commas. Older JobTrackers do not send them.
-	fieldsWithoutOccurrence int    // How many of the Fields have the reason NO_OCCURRENCE.
+	fieldsWithoutOccurrence int // How many of the Fields have the reason NO_OCCURRENCE.
 }
 
 // Error returns the reason and the message.

@@ -36,7 +36,7 @@ type Execution struct {
 	ContentType string `json:"content_type"`
 	// Retries is the number of retries that failures have caused.
 	Retries int
-	// RetriesLeft is the number of retries that remain if this execution fails. It is nil if the JobTracker is older than version 0.1.3.
+	// RetriesLeft is the number of retries that remain if this execution fails.
 	RetriesLeft *int `json:"retries_left"`
 	// PlannedTime is the run's scheduled time.
 	PlannedTime time.Time `json:"planned_time"`

@@ -108,11 +108,6 @@ func (g Gates) Get(ctx context.Context, name string) (GateInfo, error) {
 
 // Set creates a gate or replaces its limits. From then on, the limits that jobs declare are ignored.
 func (g Gates) Set(ctx context.Context, name string, limits GateLimits) error {
-	if limits.Breaker != nil {
-		if err := g.client.require(ctx, breakersFeature); err != nil {
-			return err
-		}
-	}
 	return g.client.request(ctx, post(g.path(name), object{"limits": limits}, "changed"), &None{})
 }
 
@@ -128,9 +123,6 @@ func (g Gates) Release(ctx context.Context, name, key string) error {
 
 // ResetBreaker lets the runs of a tripped key start, and returns false if the key had not tripped. It never reopens a halted key.
 func (g Gates) ResetBreaker(ctx context.Context, name, key string) (bool, error) {
-	if err := g.client.require(ctx, breakersFeature); err != nil {
-		return false, err
-	}
 	return g.client.change(ctx, g.path(name, "release"), object{"key": key, "breaker": true})
 }
 

@@ -96,9 +96,6 @@ func (g Group) Resume(ctx context.Context) (bool, error) {
 // retries, parked runs, steps, and the jobs that are submitted during the call. After an error, the number is that of the jobs that are
 // known to be cancelled, and another call does the rest.
 func (g Group) CancelWaiting(ctx context.Context, reason string) (cancelled int, err error) {
-	if err := g.client.require(ctx, cancelWaitingFeature); err != nil {
-		return 0, err
-	}
 	for token := ""; ; {
 		var response struct {
 			Cancelled int

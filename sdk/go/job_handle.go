@@ -34,6 +34,13 @@ func (c *Client) Task(ctx context.Context, nodeGroup, taskID string) (*JobHandle
 	return c.Job(response.Job.ID), nil
 }
 
+// Ended describes a finished job.
+type Ended struct {
+	State  string // SUCCEEDED, FAILED, DEAD, SKIPPED or CANCELLED.
+	Result []byte // The result of the last run.
+	Error  string // The error of the last run.
+}
+
 // Wait waits until the job has finished in any state. If ctx ends first, the job continues.
 func (j *JobHandle) Wait(ctx context.Context) (Ended, error) {
 	for {
@@ -106,29 +113,12 @@ type RetryParams struct {
 // workflow resumes at its failed steps.
 func (j *JobHandle) Retry(ctx context.Context, params RetryParams) (string, error) {
 	body := object{}.set("rerun_steps", params.RerunSteps).set("skip_steps", params.SkipSteps).set("from_start", params.FromStart)
-	needed := workflowsFeature
-	if params.FromStart {
-		needed = checkpointsFeature
-	}
-	if body.set("include_failed", params.IncludeFailed); params.IncludeFailed {
-		needed = includeFailedFeature
-	}
-	if len(body) > 0 {
-		if err := j.client.require(ctx, needed); err != nil {
-			return "", err
-		}
-	}
-	return j.perform(ctx, j.path("retry"), body.set("reason", params.Reason))
+	return j.perform(ctx, j.path("retry"), body.set("include_failed", params.IncludeFailed).set("reason", params.Reason))
 }
 
-// Dismiss closes the job's last failure without running it again, and returns DISMISSED or NOT_DEAD. Below feature level 19, it finds
-// only a run that has used up its retries.
+// Dismiss closes the job's last failure without running it again, and returns DISMISSED or NOT_DEAD.
 func (j *JobHandle) Dismiss(ctx context.Context, reason string) (string, error) {
-	err := j.client.require(ctx, includeFailedFeature)
-	if err != nil && !hasReason(err, "NODE_BEHIND") {
-		return "", err
-	}
-	return j.perform(ctx, j.path("dismiss"), object{}.set("include_failed", err == nil).set("reason", reason))
+	return j.perform(ctx, j.path("dismiss"), object{"include_failed": true}.set("reason", reason))
 }
 
 // Delete removes the job with its runs and its log, and returns DELETED. While a run executes, it returns EXECUTING and changes nothing.
@@ -148,23 +138,17 @@ type TriggerParams struct {
 
 // Trigger runs the job now, regardless of its schedule. It returns TRIGGERED, ALREADY_READY or ALREADY_RUNNING.
 func (j *JobHandle) Trigger(ctx context.Context, params TriggerParams) (string, error) {
-	body, err := j.triggerBody(ctx, params)
+	body, err := params.encode()
 	if err != nil {
 		return "", err
 	}
 	return j.perform(ctx, j.path("trigger"), body)
 }
 
-func (j *JobHandle) triggerBody(ctx context.Context, params TriggerParams) (object, error) {
+func (params TriggerParams) encode() (object, error) {
 	overrides := object{}.set("params", params.Params)
 	if err := setPayload(overrides, params.Payload); err != nil {
 		return nil, err
-	}
-	if len(overrides) > 0 {
-		// A scoped token may be unable to read the level. An older JobTracker still rejects the unknown field.
-		if err := j.client.require(ctx, overridesFeature); err != nil && !errors.Is(err, ErrNotAllowed) {
-			return nil, err
-		}
 	}
 	return object{}.set("overrides", overrides).set("reason", params.Reason), nil
 }
@@ -196,9 +180,6 @@ func (j *JobHandle) Update(ctx context.Context, params UpdateParams) (string, er
 		} else {
 			job["repeat"] = object{field[len("repeat."):]: false}
 		}
-	}
-	if err := j.client.require(ctx, requiredFeature(job)); err != nil {
-		return "", err
 	}
 	body := object{"job": job}.set("expected_revision", params.ExpectedRevision).set("reason", params.Reason)
 	return j.perform(ctx, j.path("update"), body)

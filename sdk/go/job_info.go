@@ -170,9 +170,6 @@ type LogPage struct {
 
 // LogsAfter returns the entries that were written after the cursor of an earlier page. An empty cursor starts at the first entry.
 func (j *JobHandle) LogsAfter(ctx context.Context, cursor string) (page LogPage, err error) {
-	if err := j.client.require(ctx, logCursorFeature); err != nil {
-		return page, err
-	}
 	path := withQuery(j.path("logs"), object{"after": firstOf(cursor, "start")})
 	err = j.client.request(ctx, get(path, "cursor"), &page)
 	return page, err

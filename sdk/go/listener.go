@@ -176,8 +176,7 @@ func (l *feedbackLoop) startPoll() {
 	if l.isStopping {
 		window = len(handling) // The cluster then sends no more feedback.
 	}
-	// Older JobTrackers have only this route, which is an alias of /v1/poll-feedback.
-	request := post(apiPath("hear"), object{
+	request := post(apiPath("poll-feedback"), object{
 		"node_group": l.who.NodeGroup, "identity": l.who.Identity, "start_number": l.who.Start,
 		"window": max(window, 1), "handling": handling, "heard": heard, "failed": failed, "leave": poll.isLast,
 	}, "feedback")

@@ -30,13 +30,9 @@ func TestEveryCallHonoursItsContext(t *testing.T) {
 	t.Parallel()
 	arrived := make(chan struct{})
 	client := raftsman.New(serve(t, func(response http.ResponseWriter, request *http.Request) {
-		// A registration looks up the stored schedule and the feature level before its submit.
+		// A registration looks up the stored schedule before its submit.
 		if strings.Contains(request.URL.Path, "/tasks/") {
 			http.NotFound(response, request)
-			return
-		}
-		if request.URL.Path == "/v1/cluster" {
-			fmt.Fprint(response, `{"nodes":[],"feature_level":18}`)
 			return
 		}
 		_, _ = io.Copy(io.Discard, request.Body)
@@ -146,61 +142,6 @@ func TestRequestTimeoutEndsTheRetries(t *testing.T) {
 	client := must(raftsman.NewClient(raftsman.Config{Addresses: address, RequestTimeout: 200 * time.Millisecond}))
 	_, err := echo.Submit(context.Background(), client, "")
 	equal(t, errors.Is(err, raftsman.ErrUnavailable) && errors.Is(err, context.DeadlineExceeded), true)
-}
-
-func TestNewerFieldsWaitForTheFeatureLevel(t *testing.T) {
-	t.Parallel()
-	var level, changes atomic.Int32
-	client, ctx := raftsman.New(serve(t, func(response http.ResponseWriter, request *http.Request) {
-		switch request.URL.Path {
-		case "/v1/cluster":
-			response.WriteHeader(http.StatusForbidden)
-		case "/v1/clients":
-			fmt.Fprintf(response, `{"client_id":"1","feature_level":%d}`, level.Load())
-		default:
-			changes.Add(1)
-			fmt.Fprint(response, `{"job_id":"1.0","outcome":"ACCEPTED"}`)
-		}
-	})), testContext(t)
-	submit := func(options raftsman.Options) func() error {
-		return func() error { _, err := echo.Submit(ctx, client, "", options); return err }
-	}
-	nested := &raftsman.Workflow{Steps: []raftsman.Step{{Kind: "k", Gate: &raftsman.Gate{Name: "api"}}}}
-	for required, calls := range [][]func() error{
-		8: {func() error { _, err := client.Job("1.0").Trigger(ctx, raftsman.TriggerParams{Payload: 1}); return err }},
-		9: {submit(raftsman.Options{StickyKey: "a"}), submit(raftsman.Options{FanOut: raftsman.FanOut{Shards: 2}})},
-		10: {
-			submit(raftsman.Options{Cron: &raftsman.Cron{Expression: "@daily"}, Calendar: "office"}),
-			submit(raftsman.Options{Workflow: &raftsman.Workflow{Steps: []raftsman.Step{{Name: "n", Workflow: nested}}}}),
-		},
-		16: {
-			submit(raftsman.Options{AtMostOnce: true, Notify: &raftsman.Notify{FinishWithin: time.Hour}}),
-			submit(raftsman.Options{Repeat: &raftsman.Repeat{Interval: time.Hour, FixedDelay: true}}),
-			submit(raftsman.Options{Workflow: &raftsman.Workflow{Steps: []raftsman.Step{{Name: "n", Signal: "go"}}}}),
-			func() error {
-				_, err := client.Job("1.0").Retry(ctx, raftsman.RetryParams{FromStart: true})
-				return err
-			},
-		},
-		18: {
-			submit(raftsman.Options{AtMostOnce: true, Notify: &raftsman.Notify{ReportOn: raftsman.ReportOnOutput}}),
-			submit(raftsman.Options{Workflow: &raftsman.Workflow{Steps: []raftsman.Step{{Name: "n", Kind: "raftsman.http"}}}}),
-		},
-		19: {
-			submit(raftsman.Options{Repeat: &raftsman.Repeat{Interval: time.Hour}, CloseFailures: raftsman.CloseOnSuccess}),
-		},
-	} {
-		level.Store(int32(required - 1))
-		for _, call := range calls {
-			contains(t, call(), "NODE_BEHIND", "finish-upgrade")
-		}
-		equal(t, changes.Load(), 0)
-		level.Store(int32(required))
-		for _, call := range calls {
-			equal(t, call(), nil)
-		}
-		changes.Store(0)
-	}
 }
 
 // serveJobs dispatches executions with the first poll, and sends the bodies of completions and returns to the channel.

@@ -127,8 +127,7 @@ type Cron struct {
 	TimeZone string `json:"time_zone,omitempty"`
 }
 
-// CronSchedule is a [Cron] with the options that only cron jobs have. Cron itself cannot grow, because released programs write it as
-// an unkeyed literal.
+// CronSchedule is a [Cron] with the options that only cron jobs have.
 type CronSchedule struct {
 	Cron
 	DST      DSTRule `json:"dst,omitempty"`      // See [Options.DST].

@@ -18,7 +18,7 @@ type pollRequest struct {
 	Owed     []string          `json:"owed"`
 	Draining bool              `json:"draining"`
 	Leave    bool              `json:"leave"`
-	// An older JobTracker rejects these fields.
+
 	HeartbeatOnly bool     `json:"heartbeat_only,omitempty"`
 	Samples       []sample `json:"samples,omitempty"`
 }
@@ -39,7 +39,7 @@ type push struct {
 	RunTimeout      duration `json:"run_timeout"`
 	HasCheckpoints  bool     `json:"has_checkpoints"`
 	CheckpointScope string   `json:"checkpoint_scope"`
-	IsAtMostOnce    *bool    `json:"at_most_once"`
+	IsAtMostOnce    bool     `json:"at_most_once"`
 	IsSecret        bool     `json:"secret_payload"`
 }
 

@@ -92,7 +92,6 @@ func clusterError(text []byte) *Error {
 	for _, detail := range body.Error.Details {
 		if detail.Domain == "raftsman" {
 			failure.Reason = detail.Reason
-			failure.requiredRoles, _ = detail.Metadata["required_roles"].(string)
 		}
 		failure.addViolations(detail.FieldViolations)
 	}

@@ -19,7 +19,7 @@ func (c *Client) Run(runID string) *RunHandle { return &RunHandle{ID: runID, cli
 
 // StartRun is like [JobHandle.Trigger], but returns the run. The error is [ErrNotFound] if the job does not exist.
 func (j *JobHandle) StartRun(ctx context.Context, params TriggerParams) (*RunHandle, error) {
-	body, err := j.triggerBody(ctx, params)
+	body, err := params.encode()
 	if err != nil {
 		return nil, err
 	}
@@ -76,9 +76,6 @@ func (r *RunHandle) Checkpoint(ctx context.Context, name string) (Checkpoint, er
 
 // TerminateWithCleanup stops a workflow like [Client.TerminateRun], but its steps with [WhenAlways] or [WhenFailure] still run.
 func (r *RunHandle) TerminateWithCleanup(ctx context.Context, reason string) (string, error) {
-	if err := r.client.require(ctx, compositionFeature); err != nil {
-		return "", err
-	}
 	return r.job().perform(ctx, runPath(r.ID, "terminate"), object{"cleanup": true}.set("reason", reason))
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -18,7 +17,7 @@ type Schedule struct {
 
 // RegisterSchedules creates or replaces periodic jobs. An identical job is left unchanged and a suspended one stays suspended, so
 // several processes may call it at every start. It retries until ctx ends, and returns the errors of all rejected schedules.
-// A changed repeat job keeps its next time and the used part of its count, from feature level 18 on.
+// A changed repeat job keeps its next time and the used part of its count.
 // A schedule that has no occurrence left is logged and skipped, and a stored schedule of that name is left unchanged.
 // [TaskTracker.Run] does the same for [TaskTracker.Schedules].
 func (c *Client) RegisterSchedules(ctx context.Context, schedules ...Schedule) error {
@@ -94,8 +93,8 @@ func (r *registrar) register(ctx context.Context, schedule Schedule) (task taskK
 				return nil, err
 			}
 			jobSet = stored.JobSet
-			if err := r.keepPosition(ctx, request); err != nil {
-				return nil, err
+			if request.Repeat != nil {
+				request.OnConflict = conflictContinue
 			}
 		}
 		return r.client.sendOne(ctx, batch)
@@ -139,21 +138,6 @@ func (r *registrar) reconcile(ctx context.Context, request *Request) (storedSche
 	return stored.Job, err
 }
 
-// keepPosition lets a changed repeat job keep its next time and its count, unless the cluster is too old for that.
-func (r *registrar) keepPosition(ctx context.Context, request *Request) error {
-	if request.Repeat == nil {
-		return nil
-	}
-	err := r.client.require(ctx, positionsFeature)
-	if err == nil {
-		request.OnConflict = conflictContinue
-	} else if hasReason(err, "NODE_BEHIND") || errors.Is(err, ErrNotAllowed) {
-		// The submit describes a missing role better.
-		return nil
-	}
-	return err
-}
-
 // hasFinished reports whether a submit would start a repeat job again that has had all its occurrences. The cluster itself rejects a
 // cron job that has none left.
 func (r *registrar) hasFinished(ctx context.Context, request Request, stored storedSchedule) (bool, error) {
@@ -164,11 +148,6 @@ func (r *registrar) hasFinished(ctx context.Context, request Request, stored sto
 		return true, nil
 	case stored.ID == "":
 		return false, nil
-	}
-	if err := r.client.require(ctx, plansFeature); hasReason(err, "NODE_BEHIND") {
-		return stored.hasFinishedAs(request), nil
-	} else if err != nil {
-		return false, err
 	}
 	jobs, err := encodeBatch(&Batch{Requests: []Request{request}})
 	if err != nil {
@@ -192,11 +171,10 @@ func (s Schedule) describeFailure(err error) error {
 	return fmt.Errorf("cannot register the schedule %q: %w", s.Name, err)
 }
 
-// hasNoOccurrence matches the texts of an older cluster, which sends no reasons. Any further violation is still an error.
+// hasNoOccurrence is false if the request has any further violation.
 func hasNoOccurrence(err error) bool {
 	failure := failureOf(err)
-	texts := strings.Count(failure.Message, "leaves no occurrence") + strings.Count(failure.Message, "never fires after")
-	matches := firstOf(failure.fieldsWithoutOccurrence, texts)
+	matches := failure.fieldsWithoutOccurrence
 	return errors.Is(err, errScheduleFinished) || failure.Reason == "INVALID_ARGUMENT" && matches > 0 && matches == len(failure.Fields)
 }
 

@@ -51,7 +51,7 @@ func (s Schedules) Put(ctx context.Context, schedule Schedule) (job *JobHandle, 
 		return nil, false, invalid("node_group", "the schedule %q belongs to the node group %q, not to %q; call Schedules(%[2]q)",
 			schedule.Name, request.NodeGroup, s.nodeGroup)
 	}
-	if err := s.client.require(ctx, putScheduleFeature); err != nil {
+	if err := s.client.check(); err != nil {
 		return nil, false, err
 	}
 	if s.client.transport.recorder == nil {

@@ -5,7 +5,6 @@ package raftsman
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 )
 
@@ -52,9 +51,6 @@ func (s *session) keepDeclaring(r *registrar, schedules map[taskKey]Schedule) {
 			delay, err = interval, r.restore(s.ctx, schedules, response.Missing)
 		} else {
 			delay = min(max(2*delay, backoffMin), interval)
-		}
-		if hasReason(err, "PATH_UNKNOWN") {
-			err = fmt.Errorf("pruning needs feature level 14; upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`: %w", err)
 		}
 		if err != nil && s.ctx.Err() == nil {
 			warnings.warn(s.logger.With("schedule_set", set), "cannot declare the schedules; retrying", err)

@@ -8,7 +8,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -114,20 +113,6 @@ func TestPastEndTimeLeavesTheStoredScheduleUnchanged(t *testing.T) {
 	stored := must(must(f.client.Task(f.ctx, f.group, "campaign")).Get(f.ctx))
 	equal(t, []any{stored.Revision, stored.EndTime.IsZero()}, []any{1, true})
 	contains(t, f.log, "a stored schedule of that name is left unchanged")
-}
-
-func TestScheduleSetNamesItsFeatureLevelOnAnOldServer(t *testing.T) {
-	f := setUp(t)
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: cluster.Addresses})
-	f.tracker.ScheduleClient = raftsman.New(serve(t, func(response http.ResponseWriter, request *http.Request) {
-		request.URL.Path += "-is-unknown"
-		proxy.ServeHTTP(response, request)
-	}))
-	f.tracker.ScheduleSet = "shop"
-	raftsman.AddWorker(f.tracker, echo, echoWork)
-	raftsmantest.Start(t, f.tracker)
-	eventually(t, "the declaration has failed", func() bool { return strings.Contains(f.log.String(), "cannot declare") })
-	contains(t, f.log, "pruning needs feature level 14")
 }
 
 func TestInvalidSchedulesStopTheTaskTracker(t *testing.T) {

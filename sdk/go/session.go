@@ -218,7 +218,7 @@ func (s *session) heartbeatsFor(poll pollRequest) func() {
 			s.apply(response, sent)
 			s.acceptAll(pollResponse{Stop: response.Stop})
 		}
-		// The JobTracker may be older, or the session may have ended. The next poll reports any lasting problem.
+		// The session may have ended. The next poll reports any lasting problem.
 		isPaused.Store(err != nil && !isOutage(err))
 	}
 	return func() {
@@ -319,8 +319,8 @@ func (s *session) start(pushed *push, handler Handler) {
 	job.steps.backend, job.steps.isSecret = clusterSteps{s, job.ID}, pushed.IsSecret
 	job.checkpoints.needsRead, job.checkpoints.scope = pushed.HasCheckpoints, pushed.CheckpointScope
 	job.checkpoints.order.runTimeout = time.Duration(pushed.RunTimeout)
-	job.checkpoints.mayRestart = pushed.IsAtMostOnce != nil && !*pushed.IsAtMostOnce
-	job.checkpoints.hasAtMostOnceOption = pushed.IsAtMostOnce != nil && *pushed.IsAtMostOnce
+	job.checkpoints.mayRestart = !pushed.IsAtMostOnce
+	job.checkpoints.hasAtMostOnceOption = pushed.IsAtMostOnce
 	release := s.begin(job.Execution, time.Duration(pushed.RunTimeout))
 	s.running[job.ID] = job
 	s.spawn(func() { s.report(job.ID, &job.log, job.verdict) })
@@ -344,7 +344,7 @@ func (s *session) begin(job *Execution, timeout time.Duration) (release func()) 
 	if s.tracker.isConstructed {
 		return job.begin(s.ctx, s.logger, timeout, s.limits)
 	}
-	// Released handlers may pass their context to a goroutine that outlives them, so it is detached instead of cancelled.
+	// The handlers of a struct literal may pass their context to a goroutine that outlives them, so it is detached instead of cancelled.
 	job.begin(context.WithoutCancel(s.ctx), s.logger, timeout, s.limits)
 	detach := context.AfterFunc(s.ctx, func() { job.cancel(context.Cause(s.ctx)) })
 	return func() { detach() }

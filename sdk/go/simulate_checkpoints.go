@@ -69,9 +69,6 @@ func (l *localCheckpoints) writeCheckpoint(ctx context.Context, write checkpoint
 	case "cursor":
 		return l.put(Checkpoint{Name: write.name, Kind: CheckpointCursor, Value: write.value, Sequence: write.sequence}), nil
 	}
-	if write.keepRunning && write.delay == levelProbe.delay {
-		return checkpointResponse{ComparedWaits: true}, nil
-	}
 	return l.firstWait(append([]checkpointWrite{write}, write.concurrent...))
 }
 

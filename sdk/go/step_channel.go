@@ -169,29 +169,13 @@ type clusterSteps struct {
 }
 
 func (c clusterSteps) emit(ctx context.Context, fields object) error {
-	needed := requiredFeature(fields)
-	if needed.level > workflowsFeature.level {
-		// A TaskTracker's token may not read the level. The JobTracker still rejects a gate that it does not support.
-		shouldRetry := func(err error) bool { return c.session.retryIf(isOutage(err), err) }
-		err := retry(ctx, shouldRetry, func() error { return c.session.tracker.Client.require(ctx, needed) })
-		if err != nil && !errors.Is(err, ErrNotAllowed) {
-			return err
-		}
-	}
-	var response struct {
-		Level int32 `json:"feature_level"`
-	}
-	err := c.send(ctx, apiPath("emit"), fields, "items", &response)
+	err := c.send(ctx, apiPath("emit"), fields, "items", &None{})
 	if items, _ := fields["items"].([]Item); len(items) > 1 && exceedsProxyLimit(err) {
 		first, half := fields["first"].(int), len(items)/2
 		if err := c.emit(ctx, object{"first": first, "items": items[:half]}); err != nil {
 			return err
 		}
 		return c.emit(ctx, object{"first": first + half, "items": items[half:]})
-	}
-	// An older leader ignores the options of a step. Failing the execution discards the steps.
-	if err == nil && needed.level >= compositionFeature.level && response.Level < needed.level {
-		return needed.unsupportedAt(response.Level)
 	}
 	return err
 }
@@ -212,9 +196,6 @@ func (c clusterSteps) send(ctx context.Context, path string, body object, field 
 	request := post(path, body, field)
 	request.uploads = s.uploads
 	_, err := s.tracker.Client.persist(ctx, request, response, func(err error) bool {
-		if lacksCall(err) {
-			return false
-		}
 		// The token may be in the middle of a rotation. The job's context ends with the session if the problem persists.
 		isTemporary := isOutage(err) || errors.Is(err, ErrNotAllowed) || errors.As(err, new(setupError))
 		return s.ctx.Err() == nil && s.retryIf(isTemporary && (len(items) <= 1 || !exceedsProxyLimit(err)), err)

@@ -22,8 +22,6 @@ type Request struct {
 	Options
 
 	err error
-	// Durations of a Job that only the cluster can parse, such as "5 min".
-	delayText, backoffText string
 }
 
 // NewRequest returns a request for a kind that has no [Definition]. A []byte payload is sent unchanged, a string as text, and any other
@@ -183,13 +181,7 @@ func (c *Client) enqueue(ctx context.Context, batch *Batch, submit *pendingSubmi
 	if recorder := c.transport.recorder; recorder != nil {
 		return recorder.record(batch.Requests), nil
 	}
-	var needed feature
-	for _, job := range jobs {
-		if used := requiredFeature(job); used.level > needed.level {
-			needed = used
-		}
-	}
-	name := queueName{nodeGroup: batch.Requests[0].NodeGroup, feedbackGroup: batch.Requests[0].FeedbackGroup, level: needed.level}
+	name := queueName{nodeGroup: batch.Requests[0].NodeGroup, feedbackGroup: batch.Requests[0].FeedbackGroup}
 	name.submitter = submitterOf(ctx)
 	// The cluster stores one response under a key, so the caller's own key needs its own request.
 	if submit.listLength > 0 || batch.IdempotencyKey != "" {
@@ -198,7 +190,7 @@ func (c *Client) enqueue(ctx context.Context, batch *Batch, submit *pendingSubmi
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
 	submit.ctx, submit.idempotencyKey, submit.keys = ctx, batch.IdempotencyKey, orderKeys(batch.Requests)
-	return c.submits.do(submit, name, needed)
+	return c.submits.do(submit, name)
 }
 
 // submitterOf names the execution that ctx belongs to, if there is one. A full node group still accepts its submits.
@@ -224,12 +216,6 @@ func encodeBatch(batch *Batch) ([]object, error) {
 			return nil, err
 		}
 		jobs[i] = job.withoutNulls().set("kind", request.Kind).set("payload_base64", request.Payload)
-		if request.Delay == 0 {
-			job.set("trigger_delay", request.delayText)
-		}
-		if retry, ok := job["retry"].(object); ok && request.Backoff == (Backoff{}) {
-			retry.set("fixed", request.backoffText)
-		}
 	}
 	return jobs, nil
 }

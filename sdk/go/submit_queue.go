@@ -42,7 +42,6 @@ type submitQueues struct {
 type queueName struct {
 	nodeGroup, feedbackGroup string
 	submitter                string
-	level                    int32
 	unshared                 *pendingSubmit
 }
 
@@ -52,7 +51,6 @@ type orderKey struct{ nodeGroup, gate, gateKey, taskID string }
 // submitQueue exists only while it has submits.
 type submitQueue struct {
 	name             queueName
-	feature          feature
 	ready            []*pendingSubmit // The submits that wait for no predecessor.
 	submits, senders int
 	isGathering      bool        // A sender is about to take a batch.
@@ -104,9 +102,9 @@ func orderKeys(requests []Request) (keys []orderKey) {
 }
 
 // do waits for the outcome of a submit, or until its context ends.
-func (q *submitQueues) do(submit *pendingSubmit, name queueName, needed feature) ([]SubmitResult, error) {
+func (q *submitQueues) do(submit *pendingSubmit, name queueName) ([]SubmitResult, error) {
 	submit.done = make(chan struct{})
-	q.add(submit, name, needed)
+	q.add(submit, name)
 	select {
 	case <-submit.done:
 	case <-submit.ctx.Done():
@@ -121,11 +119,11 @@ func (q *submitQueues) do(submit *pendingSubmit, name queueName, needed feature)
 	return submit.results, submit.err
 }
 
-func (q *submitQueues) add(submit *pendingSubmit, name queueName, needed feature) {
+func (q *submitQueues) add(submit *pendingSubmit, name queueName) {
 	q.mutex.Lock()
 	defer q.mutex.Unlock()
 	if submit.queue = q.queues[name]; submit.queue == nil {
-		submit.queue = &submitQueue{name: name, feature: needed}
+		submit.queue = &submitQueue{name: name}
 		q.queues[name] = submit.queue
 	}
 	q.submits++

@@ -40,10 +40,7 @@ func (q *submitQueues) send(queue *submitQueue, batch []*pendingSubmit) {
 	}
 	defer request.cancel()
 	var response submitResponse
-	err := request.requireLevel()
-	if err == nil {
-		_, err = q.client.transport.send(request.ctx, call{admit: request.admit}, &response)
-	}
+	_, err := q.client.transport.send(request.ctx, call{admit: request.admit}, &response)
 	if err != errBatchRejected {
 		q.sendConcurrently(queue, request.settle(response.list(), err)...)
 		return
@@ -97,17 +94,6 @@ func (q *submitQueues) newRequest(queue *submitQueue, batch []*pendingSubmit) *s
 		request.ctx, request.cancel = context.WithCancel(context.Background())
 	}
 	return request
-}
-
-func (r *submitRequest) requireLevel() error {
-	client := r.queues.client
-	if client.featureLevel.Load() >= r.queue.feature.level {
-		return nil
-	}
-	if leave := r.queues.window.Enter(r.ctx, 0); leave != nil {
-		defer leave()
-	}
-	return client.require(r.ctx, r.queue.feature)
 }
 
 func (r *submitRequest) admit(request *call) (onEnd func(*Error)) {

@@ -52,7 +52,7 @@ func TestMiddlewareWrapsEverySubmitInOrder(t *testing.T) {
 	definition := raftsman.Define[string, string]("k", raftsman.Options{Params: map[string]string{"shared": "1"}})
 	must(definition.Submit(f.ctx, f.client, ""))
 	must(f.client.SubmitMany(f.ctx, definition.Request(""), definition.Request("")))
-	must(f.client.Submit(f.ctx, raftsman.Job{TaskID: "untyped", NodeGroup: f.group, Kind: "k"}))
+	must(f.client.SubmitRequest(f.ctx, raftsman.NewRequest("k", nil, raftsman.Options{NodeGroup: f.group})))
 	check(f.client.RegisterSchedules(f.ctx, definition.Schedule("hourly", "", hourly)))
 	_, err := definition.Submit(f.ctx, f.client, "", raftsman.Options{TaskID: "forbidden"})
 	equal(t, err, errForbidden)

@@ -75,8 +75,8 @@ type TaskTracker struct {
 	// Logger receives failed executions and connection problems. Default: [Config.Logger].
 	Logger *slog.Logger
 
-	// isConstructed is false in a struct literal, which behaves as in the first release: it may run without handlers, and the context
-	// of a job does not end when its function returns.
+	// isConstructed is false in a struct literal, which may run without handlers, and does not end the context of a job
+	// when its function returns.
 	isConstructed bool
 	session       atomic.Pointer[session]
 	runError      atomic.Pointer[error]

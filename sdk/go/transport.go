@@ -42,7 +42,7 @@ type transport struct {
 	warnings         throttledLog
 	plans            planLog
 	logger           *slog.Logger
-	// retriesSetupErrors treats a TLS problem like an outage, as the first release did.
+	// retriesSetupErrors treats a TLS problem like an outage, for the clients of New.
 	retriesSetupErrors bool
 	// recorder receives the submits in place of a cluster, and all other calls fail.
 	recorder *Recorder

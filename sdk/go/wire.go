@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// object is a JSON object in a request. It omits zero values, because an older JobTracker rejects the names that it does not know.
+// object is a JSON object in a request. It omits zero values, so that the cluster applies its defaults and an update leaves those fields unchanged.
 type object map[string]any
 
 func (o object) set(name string, value any) object {

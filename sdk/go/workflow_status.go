@@ -93,9 +93,6 @@ type BackfillParams struct {
 // Backfill runs a copy of a periodic job for each of its scheduled times in a range. It returns the workflow that runs them, or nil if
 // there is nothing to run.
 func (j *JobHandle) Backfill(ctx context.Context, params BackfillParams) (*JobHandle, error) {
-	if err := j.client.require(ctx, workflowsFeature); err != nil {
-		return nil, err
-	}
 	body := object{"parallel": firstOf(params.Parallel, 1)}.set("from_time", params.From).set("to_time", params.To).
 		set("missing", params.OnlyMissing)
 	var response SubmitResult

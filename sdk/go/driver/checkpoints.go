@@ -247,19 +247,3 @@ func (d *driver) describeRun(ctx context.Context, line command) (object, error) 
 	}
 	return described, nil
 }
-
-// extendedSchedule adds the options that the released API does not have.
-type extendedSchedule struct {
-	schedule
-	AtMostOnce bool `json:"at_most_once"`
-	FixedDelay bool `json:"fixed_delay"`
-}
-
-func (s extendedSchedule) build() raftsman.Schedule {
-	built := s.schedule.build()
-	built.Request.AtMostOnce = s.AtMostOnce
-	if s.FixedDelay {
-		built.Request.Repeat.FixedDelay = true
-	}
-	return built
-}

@@ -47,7 +47,7 @@ type command struct {
 	IncludeFailed                         bool   `json:"include_failed"`
 	Value                                 json.RawMessage
 	Typed                                 bool
-	Schedules                             []extendedSchedule
+	Schedules                             []schedule
 	Calls                                 []scriptCall
 	Job                                   job
 	Jobs                                  []job

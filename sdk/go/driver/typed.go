@@ -1,4 +1,4 @@
-// The typed jobs of the value and schedule cases. This file uses only the released API, because it is also built against that.
+// The typed jobs of the value and schedule cases.
 
 package main
 
@@ -97,17 +97,19 @@ func serveTypedJobs(tracker *raftsman.TaskTracker, emit func(map[string]any)) {
 type schedule struct {
 	Name, Kind, Cron, Every string
 
-	Value   json.RawMessage
-	Count   int
-	EndTime time.Time `json:"end_time"`
+	Value      json.RawMessage
+	Count      int
+	EndTime    time.Time `json:"end_time"`
+	AtMostOnce bool      `json:"at_most_once"`
+	FixedDelay bool      `json:"fixed_delay"`
 }
 
 func (s schedule) build() raftsman.Schedule {
-	options := raftsman.Options{EndTime: s.EndTime}
+	options := raftsman.Options{EndTime: s.EndTime, AtMostOnce: s.AtMostOnce}
 	if s.Cron != "" {
 		options.Cron = &raftsman.Cron{Expression: s.Cron}
 	} else {
-		options.Repeat = &raftsman.Repeat{Interval: must(time.ParseDuration(s.Every)), Count: s.Count}
+		options.Repeat = &raftsman.Repeat{Interval: must(time.ParseDuration(s.Every)), Count: s.Count, FixedDelay: s.FixedDelay}
 	}
 	return raftsman.Schedule{Name: s.Name, Request: typedJobs[s.Kind].request(s.Kind, s.Value, options)}
 }
