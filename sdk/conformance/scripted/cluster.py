@@ -99,7 +99,7 @@ def normalise(request: Json) -> Json:
     for name, value in request.items():
         if isinstance(value, dict):
             value = normalise(value)
-        elif name in ("running", "owed") and value:
+        elif name in ("running", "owed") and isinstance(value, list):
             value = [str(execution) for execution in value]
         elif isinstance(value, list):
             value = [normalise(each) if isinstance(each, dict) else each for each in value]
