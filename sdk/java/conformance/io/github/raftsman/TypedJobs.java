@@ -17,7 +17,7 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
-/** The typed jobs of the value and schedule cases. This file also compiles against the released SDK. */
+/** The typed jobs of the value and schedule cases. */
 final class TypedJobs {
     static final Map<String, Kind<?>> KINDS = new LinkedHashMap<>();
 

@@ -64,7 +64,7 @@ class OutboxRelay {
             client.submit(job, key);
             return true;
         } catch (InvalidRequestException | ConflictException | NotFoundException rejection) {
-            // After a mismatch, an earlier release has already submitted the row, with other defaults.
+            // After a mismatch, an earlier deploy has already submitted the row, with other defaults.
             if (rejection.reason().equals("IDEMPOTENCY_MISMATCH") && exists(job, key)) {
                 return true;
             }

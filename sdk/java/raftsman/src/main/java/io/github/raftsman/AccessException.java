@@ -17,7 +17,7 @@ public final class AccessException extends RaftsmanException {
     /**
      * Returns the roles that permit the denied call.
      *
-     * @return names such as {@code operator}; empty if the denial has another cause, or the JobTracker is older
+     * @return names such as {@code operator}; empty if the denial has another cause
      */
     public List<String> requiredRoles() {
         return response == null ? Collections.emptyList() : response.requiredRoles;

@@ -85,11 +85,7 @@ final class ApiClient implements Closeable {
 
     /** Sends a request that needs no idempotency key and returns the unparsed response body. */
     String rawUnkeyed(String method, String path, String json) {
-        return rawUnkeyed(method, path, json, deadline());
-    }
-
-    String rawUnkeyed(String method, String path, String json, long deadline) {
-        return send(new Request(method, path, null, () -> json, READ_TIMEOUT, deadline));
+        return send(new Request(method, path, null, () -> json, READ_TIMEOUT, deadline()));
     }
 
     /** Returns the deadline of a request that starts now. */

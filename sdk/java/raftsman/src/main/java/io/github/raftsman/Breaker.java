@@ -8,7 +8,7 @@ import java.util.Map;
 
 /**
  * A gate's circuit breaker. While the executions of a key keep failing, the key starts only probes, and its runs use no
- * retries. Instances are immutable. Requires feature level 19.
+ * retries. Instances are immutable.
  */
 public final class Breaker {
     private final Map<String, Object> json;

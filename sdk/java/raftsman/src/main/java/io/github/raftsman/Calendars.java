@@ -5,8 +5,7 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * The cluster's business calendars; see {@link JobClient#calendars}. Changes require an unscoped operator token and
- * feature level 10.
+ * The cluster's business calendars; see {@link JobClient#calendars}. Changes require an unscoped operator token.
  */
 public final class Calendars {
     private final JobClient client;
@@ -70,7 +69,6 @@ public final class Calendars {
      * @throws ConflictException if an active job uses the calendar
      */
     public void delete(String name) {
-        client.requireGateSupport();
         client.api().raw("DELETE", pathOf(name), null);
     }
 
@@ -79,7 +77,6 @@ public final class Calendars {
     }
 
     private boolean change(String target, Map<String, Object> body) {
-        client.requireGateSupport();
         return Boolean.TRUE.equals(client.api().post(target, body).get("changed"));
     }
 }

@@ -257,11 +257,6 @@ final class CheckpointCalls {
         List<Wait> members = race.members(claim(race.name, CheckpointKind.SIGNAL));
         members.stream().skip(1).forEach(member -> claim(member.name, CheckpointKind.SIGNAL));
         Checkpoint outcome = race.outcome(store.all());
-        // An older cluster would park the run for the lead alone.
-        if (outcome == null && members.size() > 1 && !guarded(subject, store::comparesWaits)) {
-            String problem = "receiveAny needs feature level " + FeatureLevels.CONCURRENT_WAITS;
-            throw reject(subject, problem + "; " + FeatureLevels.UPGRADE_ADVICE);
-        }
         order.openRace(wait, members, outcome, race.precededBy(store.all()));
     }
 
@@ -320,9 +315,6 @@ final class CheckpointCalls {
         }
         Map<String, Object> fields = requestOf(waits);
         Map<String, Object> response = guarded(subject, () -> sendUnlessCancelled(sender, fields));
-        if (waits.size() > 1 && !Boolean.TRUE.equals(response.get("compared_waits"))) {
-            job.bizLogger().warn("the cluster takes one wait at a time; " + WaitOrder.RACE_ADVICE);
-        }
         isParked |= Boolean.TRUE.equals(response.get("park"));
         requireActive();
         order.record(waits, response);
@@ -443,9 +435,6 @@ final class CheckpointCalls {
         try {
             return call.get();
         } catch (RaftsmanException e) {
-            if (FeatureLevels.lacksWorkerCall(e)) {
-                throw reject(subject, FeatureLevels.tooLowFor("checkpoints").getMessage());
-            }
             if (e.isForeign()
                     || PollRetries.isOutage(e)
                     || e instanceof AccessException

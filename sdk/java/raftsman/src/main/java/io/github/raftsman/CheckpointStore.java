@@ -21,15 +21,11 @@ final class CheckpointStore {
 
     private static final Duration STORE_RETRY_DELAY = Duration.ofMillis(50);
 
-    /** A cluster with concurrent waits ignores a snooze that keeps running. An older one rejects this length. */
-    static final Duration PROBE_SNOOZE = Duration.ofDays(367);
-
     private final StepChannel channel;
     private final Supplier<Map<String, Object>> progressFields;
     private final Map<String, Checkpoint> cache = new ConcurrentHashMap<>();
     private final Map<String, Long> lastSequences = new HashMap<>();
     private boolean needsRead;
-    private volatile boolean isKnownToCompareWaits;
 
     private final WaitOrder order;
 
@@ -57,26 +53,6 @@ final class CheckpointStore {
     /** Returns the checkpoints that {@link #get} has read, and those that were written since. */
     Collection<Checkpoint> all() {
         return cache.values();
-    }
-
-    /** Returns whether the cluster supports concurrent waits. Finding that out changes nothing. */
-    boolean comparesWaits() {
-        if (!isKnownToCompareWaits) {
-            Map<String, Object> probe = new LinkedHashMap<>();
-            probe.put("snooze", Json.duration(PROBE_SNOOZE));
-            probe.put("keep_running", true);
-            try {
-                isKnownToCompareWaits =
-                        Boolean.TRUE.equals(channel.post(WRITE_PATH, probe).get("compared_waits"));
-            } catch (RaftsmanException e) {
-                boolean isRejected =
-                        e.reason().equals("CHECKPOINT_REJECTED") || e.reason().equals("INVALID_ARGUMENT");
-                if (!isRejected && !FeatureLevels.lacksWorkerCall(e)) {
-                    throw e;
-                }
-            }
-        }
-        return isKnownToCompareWaits;
     }
 
     private Map<String, Object> readPage(String token) {
@@ -110,7 +86,7 @@ final class CheckpointStore {
                     if (deadline == null) {
                         deadline = MonotonicClock.deadlineAfter(STORE_GRACE);
                     }
-                    if (FeatureLevels.lacksWorkerCall(e) || MonotonicClock.hasPassed(deadline)) {
+                    if (MonotonicClock.hasPassed(deadline)) {
                         throw e;
                     }
                 }
@@ -137,18 +113,7 @@ final class CheckpointStore {
     Map<String, Object> send(Map<String, Object> request) {
         Map<String, Object> fields = new LinkedHashMap<>(progressFields.get());
         fields.putAll(request);
-        Map<String, Object> response;
-        try {
-            response = channel.post(WRITE_PATH, fields);
-        } catch (RaftsmanException e) {
-            // An older server lacks the field.
-            if (isKnownToCompareWaits
-                    || !e.reason().equals("INVALID_ARGUMENT")
-                    || fields.remove("concurrent_waits") == null) {
-                throw e;
-            }
-            response = channel.post(WRITE_PATH, fields);
-        }
+        Map<String, Object> response = channel.post(WRITE_PATH, fields);
         Checkpoint stored = new Checkpoint(Json.object(response, "checkpoint"));
         // The responses to concurrent saves can arrive in any order.
         cache.merge(stored.name(), stored, (old, written) -> old.sequence() > written.sequence() ? old : written);

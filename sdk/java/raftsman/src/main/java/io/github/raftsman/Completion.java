@@ -21,7 +21,7 @@ final class Completion {
     /** Whether this is the substitute for a result that the cluster rejected. */
     final boolean isReplacement;
 
-    /** The error origin, or an empty map. It is separate from {@link #json}, because an older cluster rejects it. */
+    /** The error origin, or an empty map. It is separate from {@link #json}, because it is cut to the limit when sent. */
     private final Map<String, Object> origin = new LinkedHashMap<>();
 
     private final long createdAt = MonotonicClock.now();
@@ -68,7 +68,7 @@ final class Completion {
     /** Returns the result as a cluster with this {@code error_origin_bytes_max} accepts it. */
     Map<String, Object> resultFor(int originBytesMax) {
         Map<String, Object> result = new LinkedHashMap<>(json);
-        if (hasOrigin() && originBytesMax > 0) {
+        if (hasOrigin()) {
             result.put("error_origin", ErrorOrigin.within(origin, originBytesMax));
         }
         if (hasAttachedLines()) {

@@ -46,7 +46,7 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     private volatile boolean handlesStop;
     /** Whether the thread was interrupted, and no save has been exempted from reporting the stop for that yet. */
     private boolean hasRecentInterrupt;
-    /** Whether the run is at most once, or may be so without an older JobTracker reporting it. */
+    /** Whether the run is at most once. */
     private volatile boolean isAtMostOnce;
 
     private boolean shouldReturn;
@@ -314,7 +314,7 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         }
     }
 
-    /** Precedes a runner that is declared at most once. An older JobTracker does not report the job's option. */
+    /** Precedes a runner that is declared at most once. In {@link JobTester}, the job may lack the option. */
     void beginAtMostOnceRunner(boolean enforces) {
         if (isAtMostOnce) {
             return;
@@ -460,8 +460,7 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
 
     @Override
     public OptionalInt retriesLeft() {
-        Integer left = Json.optionalInt(push, "retries_left");
-        return left == null ? OptionalInt.empty() : OptionalInt.of(isAtMostOnce ? 0 : left);
+        return OptionalInt.of(isAtMostOnce ? 0 : (int) Json.number(push, "retries_left", 0));
     }
 
     @Override

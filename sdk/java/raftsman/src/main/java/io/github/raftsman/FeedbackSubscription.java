@@ -113,8 +113,7 @@ final class FeedbackSubscription implements Subscription {
     }
 
     /**
-     * Sends acknowledgements and dispatches new feedback. Returns true after the final poll, which leaves the group. It
-     * uses the route {@code /v1/hear}, which older servers also support.
+     * Sends acknowledgements and dispatches new feedback. Returns true after the final poll, which leaves the group.
      */
     private boolean poll() {
         Map<String, Object> body = new LinkedHashMap<>(sessionFields);
@@ -133,7 +132,7 @@ final class FeedbackSubscription implements Subscription {
         String json = Json.write(body);
         Map<String, Object> response = retries.send(new ApiClient.Request(
                 "POST",
-                "/v1/hear",
+                "/v1/poll-feedback",
                 null,
                 () -> json,
                 READ_TIMEOUT,

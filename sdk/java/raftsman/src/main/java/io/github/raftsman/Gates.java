@@ -7,7 +7,7 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * The gates of one node group; see {@link JobClient#gates}. Changes require the operator role and feature level 10.
+ * The gates of one node group; see {@link JobClient#gates}. Changes require the operator role.
  */
 public final class Gates {
     private final JobClient client;
@@ -65,7 +65,6 @@ public final class Gates {
      * @return false if an operator had already set these limits
      */
     public boolean set(Gate gate) {
-        requireBreakerSupport(gate);
         return change(pathOf(gate.name()), Collections.<String, Object>singletonMap("limits", gate.json()));
     }
 
@@ -81,7 +80,6 @@ public final class Gates {
         Map<String, Object> body = new LinkedHashMap<>();
         body.put("limits", gate.json());
         body.put("expected_revision", expectedRevision);
-        requireBreakerSupport(gate);
         return change(pathOf(gate.name()), body);
     }
 
@@ -114,7 +112,7 @@ public final class Gates {
     }
 
     /**
-     * Resets the tripped breaker of a key, so that its runs start. This never lifts a halt. Requires feature level 19.
+     * Resets the tripped breaker of a key, so that its runs start. This never lifts a halt.
      *
      * @param name the gate's name
      * @param key the key, which is empty for a gate without keys
@@ -122,7 +120,6 @@ public final class Gates {
      * @throws NotFoundException if the gate does not exist
      */
     public boolean resetBreaker(String name, String key) {
-        client.requireLevel(FeatureLevels.V0_1_3, "breakers");
         Map<String, Object> body = new LinkedHashMap<>();
         body.put("key", key);
         body.put("breaker", true);
@@ -136,14 +133,7 @@ public final class Gates {
      * @throws ConflictException if the gate has active runs or halted keys
      */
     public void delete(String name) {
-        client.requireGateSupport();
         client.api().raw("DELETE", pathOf(name), null);
-    }
-
-    private void requireBreakerSupport(Gate gate) {
-        if (gate.breaker() != null) {
-            client.requireLevel(FeatureLevels.V0_1_3, "breakers");
-        }
     }
 
     private String pathOf(String name) {
@@ -151,7 +141,6 @@ public final class Gates {
     }
 
     private boolean change(String target, Map<String, Object> body) {
-        client.requireGateSupport();
         return Boolean.TRUE.equals(client.api().post(target, body).get("changed"));
     }
 }

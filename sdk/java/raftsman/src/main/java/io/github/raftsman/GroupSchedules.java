@@ -24,7 +24,7 @@ public final class GroupSchedules {
 
     /**
      * Creates a schedule, or changes the one with the same task id without an extra or a lost run. Other libraries call
-     * this {@code upsertJobScheduler}. A new repeat schedule runs at once. Requires feature level 19.
+     * this {@code upsertJobScheduler}. A new repeat schedule runs at once.
      *
      * @param job a job with a task id and a cron or repeat schedule
      * @return the job's handle; see {@link SubmittedJob#isCreated}
@@ -69,7 +69,6 @@ public final class GroupSchedules {
                     "schedule " + job.taskId() + " belongs to node group " + job.nodeGroup() + ", not " + nodeGroup
                             + "; call schedules(\"" + job.nodeGroup() + "\"), or set the job's nodeGroup");
         }
-        client.requireLevel(FeatureLevels.V0_1_3, "schedules.put");
         if (!client.isRecording()) {
             // The submit would replace a job of any type.
             activeSchedule(job.taskId());

@@ -12,7 +12,7 @@ import java.security.SecureRandom;
 
 /** Generates and encodes identifiers. */
 final class Ids {
-    /** The longest task id or request id. Below feature level 19, the cluster rejects more than 64 characters. */
+    /** The longest task id or request id. */
     static final int CALLER_ID_MAX = 256;
 
     private static final int NAME_MAX = 64;

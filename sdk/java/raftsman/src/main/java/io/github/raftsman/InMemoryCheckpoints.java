@@ -43,10 +43,6 @@ final class InMemoryCheckpoints {
 
     /** Of concurrent waits, the one with the oldest signal continues, or else the shortest one. */
     synchronized Map<String, Object> write(Map<String, Object> request) {
-        if (request.containsKey("keep_running")
-                && CheckpointStore.PROBE_SNOOZE.equals(Json.duration(request, "snooze"))) {
-            return Collections.singletonMap("compared_waits", true);
-        }
         List<Map<String, Object>> others = new ArrayList<>(Json.objects(request, "concurrent_waits"));
         others.add(0, request);
         others.sort(Comparator.comparingInt(this::signalPosition).thenComparing(InMemoryCheckpoints::durationOf));

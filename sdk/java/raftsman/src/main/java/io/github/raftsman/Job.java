@@ -32,12 +32,6 @@ public final class Job {
 
     private static final byte[] EMPTY = {};
 
-    /** The fields that require feature level 9. */
-    private static final List<String> WORKFLOW_FIELDS = Arrays.asList(
-            "steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn");
-    /** The values with which those fields have no effect. A job that the cluster returned can contain them. */
-    private static final List<String> NEUTRAL_JSON = Arrays.asList("null", "[]", "{}", "0", "\"\"");
-
     /** The fields that were set, under their HTTP API names. */
     private final Map<String, Object> spec;
 
@@ -72,7 +66,7 @@ public final class Job {
     }
 
     /**
-     * Creates a workflow, whose runs execute steps as child jobs. It requires feature level 9.
+     * Creates a workflow, whose runs execute steps as child jobs.
      *
      * @param steps 1 to 256 steps
      * @return a job of the kind {@code workflow}
@@ -122,7 +116,7 @@ public final class Job {
      *
      * <p>Other libraries call this {@code jobId}, {@code job_id} or a unique key. Here, the cluster assigns the job id.
      *
-     * @param taskId 1 to 256 printable characters (64 below feature level 19), or null for the default
+     * @param taskId 1 to 256 printable characters, or null for the default
      * @return a modified copy
      */
     public Job taskId(String taskId) {
@@ -175,7 +169,7 @@ public final class Job {
 
     /**
      * Sets whether only the executing TaskTracker receives the payload. The cluster then never returns it, and
-     * {@link #toString} hides it. Results, errors and logs stay visible. Default: false. Requires feature level 19.
+     * {@link #toString} hides it. Results, errors and logs stay visible. Default: false.
      *
      * @param isSecret true to hide the payload; steps, shards, retries and backfills inherit this
      * @return a modified copy
@@ -370,8 +364,7 @@ public final class Job {
     }
 
     /**
-     * Sets whether the interval of a repeat schedule counts from the end of the previous run. Default: false. Requires
-     * feature level 16.
+     * Sets whether the interval of a repeat schedule counts from the end of the previous run. Default: false.
      *
      * @param isFixedDelay true for a fixed delay, or false for a fixed rate
      * @return a modified copy
@@ -381,8 +374,7 @@ public final class Job {
     }
 
     /**
-     * Sets whether the count of a repeat schedule leaves out the occurrences that get no run. Default: false. Requires
-     * feature level 18.
+     * Sets whether the count of a repeat schedule leaves out the occurrences that get no run. Default: false.
      *
      * @param countsRuns true if overlaps, misfires and suspensions must not use up the count
      * @return a modified copy
@@ -393,7 +385,7 @@ public final class Job {
 
     /**
      * Sets whether each run gets at most one execution. If that is lost or interrupted, the run becomes DEAD with an
-     * unknown outcome. Such a job can neither have retries nor wait. Default: false. Requires feature level 16.
+     * unknown outcome. Such a job can neither have retries nor wait. Default: false.
      *
      * @param isAtMostOnce true if a run must never start twice; steps and shards inherit this
      * @return a modified copy
@@ -528,8 +520,7 @@ public final class Job {
     }
 
     /**
-     * Sets what closes the failures of a cron or repeat job. Default: {@link CloseFailures#MANUALLY}. Requires feature
-     * level 19.
+     * Sets what closes the failures of a cron or repeat job. Default: {@link CloseFailures#MANUALLY}.
      *
      * @param policy whether the success of a scheduled run closes the failures of earlier ones
      * @return a modified copy
@@ -817,7 +808,7 @@ public final class Job {
 
     /**
      * Declares and uses a gate. It is created if it does not exist, and otherwise takes these limits unless an operator
-     * has set its limits. Requires feature level 10.
+     * has set its limits.
      *
      * @param gate the name and limits
      * @return a modified copy
@@ -827,7 +818,7 @@ public final class Job {
     }
 
     /**
-     * Uses an existing gate of the node group, with the limits that it has. Requires feature level 10.
+     * Uses an existing gate of the node group, with the limits that it has.
      *
      * @param name the gate's name
      * @return a modified copy
@@ -858,7 +849,7 @@ public final class Job {
 
     /**
      * Merges submits with the same {@linkplain #taskId(String) task id}, which must be set, into one run that has the
-     * newest payload. Only for jobs without a schedule. Requires feature level 10.
+     * newest payload. Only for jobs without a schedule.
      *
      * @param delay the run is due this long after the latest submit, and at most ten times as long after the first
      * @return a modified copy
@@ -879,7 +870,7 @@ public final class Job {
     }
 
     /**
-     * Leaves out the occurrences of a cron job that fall on non-working days. Requires feature level 10.
+     * Leaves out the occurrences of a cron job that fall on non-working days.
      *
      * @param name the name of a business calendar, or null to remove the calendar and the shift
      * @return a modified copy
@@ -900,7 +891,7 @@ public final class Job {
     }
 
     /**
-     * Sets the time before which a cron or repeat job has no occurrence. Requires feature level 10.
+     * Sets the time before which a cron or repeat job has no occurrence.
      *
      * @param start the time, or null for none
      * @return a modified copy
@@ -910,7 +901,7 @@ public final class Job {
     }
 
     /**
-     * Sets the time from which a cron or repeat job has no occurrence. Requires feature level 10.
+     * Sets the time from which a cron or repeat job has no occurrence.
      *
      * @param end the time, or null for none
      * @return a modified copy
@@ -920,8 +911,7 @@ public final class Job {
     }
 
     /**
-     * Delays every occurrence of a cron or repeat job by a fixed offset that is derived from the job id. Requires
-     * feature level 10.
+     * Delays every occurrence of a cron or repeat job by a fixed offset that is derived from the job id.
      *
      * @param bound the offset is below this duration; at most 24 hours, or null for no offset
      * @return a modified copy
@@ -1193,24 +1183,9 @@ public final class Job {
         return spec;
     }
 
-    /** Returns whether the job requires feature level 9. */
-    boolean usesWorkflowFields() {
-        for (String field : WORKFLOW_FIELDS) {
-            if (spec.containsKey(field)
-                    && (field.equals("shards") || !NEUTRAL_JSON.contains(Json.write(spec.get(field))))) {
-                return true;
-            }
-        }
-        return false;
-    }
-
     /** Returns a copy with defaults for the task id, node group and submit node group where they are unset. */
     Job withDefaults(String submitNodeGroup) {
         Job filled = spec.containsKey("task_id") ? this : taskId(OrderedIds.next());
-        if (!hasSecretPayload() && spec.containsKey("secret_payload")) {
-            // An older JobTracker rejects the field, even if it is false.
-            filled = filled.without("secret_payload");
-        }
         if (!spec.containsKey("node_group")) {
             filled = filled.nodeGroup(DEFAULT_GROUP);
         }

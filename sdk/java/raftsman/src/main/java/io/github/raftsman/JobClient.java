@@ -21,11 +21,6 @@ import java.util.regex.Pattern;
  * thread-safe, and one instance is enough for an application.
  */
 public final class JobClient implements AutoCloseable {
-    /** The feature level that introduced run overrides. */
-    private static final int OVERRIDES_LEVEL = 8;
-    /** The feature level that introduced workflows and routing. */
-    private static final int WORKFLOWS_LEVEL = 9;
-
     private static final Pattern REQUEST_ID = Pattern.compile("[!-~]{1," + Ids.CALLER_ID_MAX + "}");
 
     private final SubmitPipeline pipeline;
@@ -41,16 +36,13 @@ public final class JobClient implements AutoCloseable {
     private final Set<Subscription> subscriptions =
             Collections.newSetFromMap(new ConcurrentHashMap<Subscription, Boolean>());
 
-    private volatile long knownLevel;
-
     private JobClient(Builder builder) {
         this.pipeline = new SubmitPipeline(builder.defaults, builder.middleware);
         this.payloads = new Payloads(builder.codec);
         this.access = builder.access;
         this.recording = builder.recording;
-        this.knownLevel = recording != null ? Long.MAX_VALUE : 0;
         this.api = recording != null ? ApiClient.forRecording() : new ApiClient(access, builder.requestTimeout);
-        this.batcher = new SubmitBatcher(api, this::requireJobLevel, builder.requestTimeout);
+        this.batcher = new SubmitBatcher(api, builder.requestTimeout);
         this.nodeGroup = builder.nodeGroup;
         this.identity = builder.identity == null ? Ids.processIdentity() : builder.identity;
     }
@@ -102,7 +94,7 @@ public final class JobClient implements AutoCloseable {
      * {@code IDEMPOTENCY_MISMATCH}.
      *
      * @param job the job to submit; its default task id is the request id
-     * @param requestId 1 to 256 printable ASCII characters without spaces (64 below feature level 19), unique in the
+     * @param requestId 1 to 256 printable ASCII characters without spaces, unique in the
      *     whole cluster
      * @return a handle whose outcome is ACCEPTED, EXISTS or REPLACED
      */
@@ -194,11 +186,11 @@ public final class JobClient implements AutoCloseable {
         checkSubmit(job);
         // A generated task id would make each repetition a different request.
         Job named = requestId != null && job.taskId() == null ? job.taskId(requestId) : job;
-        return toSubmittedJob(transmit(named.withDefaults(nodeGroup).json(), requestId, levelOf(job)), null);
+        return toSubmittedJob(transmit(named.withDefaults(nodeGroup).json(), requestId), null);
     }
 
-    private Map<String, Object> transmit(Map<String, Object> body, String requestId, int level) {
-        return recording != null ? recording.submit(body, payloads) : batcher.submit(body, requestId, level);
+    private Map<String, Object> transmit(Map<String, Object> body, String requestId) {
+        return recording != null ? recording.submit(body, payloads) : batcher.submit(body, requestId);
     }
 
     private SubmittedJob toSubmittedJob(Map<String, Object> response, RaftsmanException rejection) {
@@ -230,7 +222,7 @@ public final class JobClient implements AutoCloseable {
      * even from another process.
      *
      * @param jobs the jobs, with task ids; every retry must pass the same jobs in the same order
-     * @param requestId 1 to 256 printable characters (50 below feature level 19); a retry within 24 hours returns the
+     * @param requestId 1 to 256 printable characters; a retry within 24 hours returns the
      *     first response and has no other effect
      * @return one handle per job, in the same order
      * @throws RaftsmanException if the first request fails as a whole
@@ -241,19 +233,18 @@ public final class JobClient implements AutoCloseable {
 
     private List<SubmittedJob> sendAll(List<Job> jobs, String requestId) {
         jobs.forEach(JobClient::checkSubmit);
-        int level = jobs.stream().mapToInt(JobClient::levelOf).max().orElse(0);
         List<SubmittedJob> submitted = new ArrayList<>();
         for (List<Map<String, Object>> batch : Batches.of(jobs, nodeGroup)) {
             String key = submitted.isEmpty() ? requestId : Ids.batchKey(requestId, submitted.size());
-            submitted.addAll(submitBatch(batch, key, level, submitted.isEmpty()));
+            submitted.addAll(submitBatch(batch, key, submitted.isEmpty()));
         }
         return submitted;
     }
 
-    private List<SubmittedJob> submitBatch(List<Map<String, Object>> jobs, String key, int level, boolean isFirst) {
+    private List<SubmittedJob> submitBatch(List<Map<String, Object>> jobs, String key, boolean isFirst) {
         List<SubmittedJob> submitted = new ArrayList<>();
         try {
-            Map<String, Object> response = transmit(Collections.singletonMap("jobs", jobs), key, level);
+            Map<String, Object> response = transmit(Collections.singletonMap("jobs", jobs), key);
             for (Map<String, Object> result : Json.objects(response, "results")) {
                 Map<String, Object> rejection = Json.object(result, "refusal");
                 submitted.add(
@@ -499,105 +490,12 @@ public final class JobClient implements AutoCloseable {
         return identity;
     }
 
-    /** During an upgrade, a JobTracker may forward a trigger to an older leader, which would ignore its overrides. */
-    void requireOverridesSupport() {
-        long level;
-        try {
-            level = Json.number(api.get("/v1/cluster"), "feature_level", 0);
-        } catch (AccessException scopedToken) {
-            // A scoped token may not read the level. An older JobTracker still rejects the unknown field.
-            return;
-        }
-        if (level < OVERRIDES_LEVEL) {
-            throw FeatureLevels.tooLowFor("run overrides");
-        }
-    }
-
-    void requireSupport(Job job) {
-        requireJobLevel(levelOf(job), api.deadline());
-    }
-
-    private static int levelOf(Job job) {
-        if (FeatureLevels.usesLevel19Fields(job.json())) {
-            return FeatureLevels.V0_1_3;
-        } else if (FeatureLevels.usesLevel18Fields(job.json())) {
-            return FeatureLevels.URL_JOBS;
-        } else if (FeatureLevels.usesCheckpointFields(job.json())) {
-            return FeatureLevels.CHECKPOINTS;
-        } else if (FeatureLevels.usesHealthFields(job.json())) {
-            return FeatureLevels.HEALTH;
-        } else if (FeatureLevels.usesCompositionFields(job.json())) {
-            return FeatureLevels.COMPOSITION;
-        } else if (FeatureLevels.usesGateFields(job.json())) {
-            return FeatureLevels.GATES;
-        }
-        return job.usesWorkflowFields() ? WORKFLOWS_LEVEL : 0;
-    }
-
-    private void requireJobLevel(int level, long deadline) {
-        if (!hasLevel(level, deadline)) {
-            throw FeatureLevels.tooLowFor(featuresOf(level));
-        }
-    }
-
-    private static String featuresOf(int level) {
-        switch (level) {
-            case FeatureLevels.V0_1_3:
-                return "closeFailures, secretPayload and breakers";
-            case FeatureLevels.URL_JOBS:
-                return "jobs that call a URL, countRuns and notifyReportOn";
-            case FeatureLevels.CHECKPOINTS:
-                return "atMostOnce, fixedDelay and signal steps";
-            case FeatureLevels.HEALTH:
-                return "approvers and notifyFinishWithin";
-            case FeatureLevels.COMPOSITION:
-                return "on-demand jobs, step options and stopping with cleanup";
-            case FeatureLevels.GATES:
-                return "gates, debounce, calendars, start and end times, and spread";
-            default:
-                return "workflows and routing";
-        }
-    }
-
     private static void checkSubmit(Job job) {
         if (job.json().get("debounce") != null && job.taskId() == null) {
             throw new InvalidRequestException(
                     "INVALID_ARGUMENT",
                     "debounce merges the submits that have the same task id; set one with taskId",
                     Collections.singletonMap("task_id", "is required with debounce"));
-        }
-    }
-
-    void requireWorkflowSupport() {
-        requireJobLevel(WORKFLOWS_LEVEL, api.deadline());
-    }
-
-    void requireCompositionSupport() {
-        requireJobLevel(FeatureLevels.COMPOSITION, api.deadline());
-    }
-
-    void requireGateSupport() {
-        requireJobLevel(FeatureLevels.GATES, api.deadline());
-    }
-
-    /** The level never decreases, so it is read again only while it is too low. */
-    boolean hasLevel(int required) {
-        return hasLevel(required, api.deadline());
-    }
-
-    private boolean hasLevel(int required, long deadline) {
-        if (knownLevel >= required) {
-            return true;
-        }
-        long level =
-                FeatureLevels.read((path, body) -> api.rawUnkeyed(body == null ? "GET" : "POST", path, body, deadline));
-        knownLevel = level;
-        return level >= required;
-    }
-
-    void requireLevel(int required, String feature) {
-        if (!hasLevel(required)) {
-            throw FeatureLevels.tooLowFor(feature);
         }
     }
 
@@ -677,18 +575,6 @@ public final class JobClient implements AutoCloseable {
         public Builder requestTimeout(Duration requestTimeout) {
             this.requestTimeout = Objects.requireNonNull(requestTimeout, "requestTimeout");
             return this;
-        }
-
-        /**
-         * Alias of {@link #requestTimeout}, for compatibility.
-         *
-         * @param patience the request timeout
-         * @return this builder
-         * @hidden
-         */
-        @SuppressWarnings("InvalidBlockTag") // Error Prone does not recognize @hidden.
-        public Builder patience(Duration patience) {
-            return requestTimeout(patience);
         }
 
         /**

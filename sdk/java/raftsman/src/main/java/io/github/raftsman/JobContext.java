@@ -112,7 +112,7 @@ public interface JobContext {
     /**
      * Returns how many retries remain if this execution fails. With 0, a failure ends the run.
      *
-     * @return the number, or an empty optional if an older JobTracker does not report it
+     * @return the number, which is always present
      */
     default OptionalInt retriesLeft() {
         return OptionalInt.empty();
@@ -200,7 +200,7 @@ public interface JobContext {
      *
      * @param done the number of completed units
      * @param total the total number of units, or 0 if unknown
-     * @param message the text, or null for none; it is cut to 256 bytes, and left out below feature level 19
+     * @param message the text, or null for none; it is cut to 256 bytes
      */
     default void progress(long done, long total, String message) {
         progress(done, total);
@@ -309,7 +309,7 @@ public interface JobContext {
      * the work. A crash between the work and the commit repeats the work; see {@link #checkpointKey}.
      *
      * <p>A value is converted like a result, and has at most 64 KiB. An invalid checkpoint call, such as one that
-     * repeats a name, fails the run permanently even if the runner catches the exception. Requires feature level 16.
+     * repeats a name, fails the run permanently even if the runner catches the exception.
      *
      * @param <T> the type of the value
      * @param <E> the exception that the work throws
@@ -472,8 +472,7 @@ public interface JobContext {
 
     /**
      * Like {@link #receive(String, Class)}, for the first of several signals. The others stay unread, and every later
-     * execution gets the same one. The checkpoint's name is the sorted signal names, joined by {@code +}. Requires
-     * feature level 17.
+     * execution gets the same one. The checkpoint's name is the sorted signal names, joined by {@code +}.
      *
      * @param <T> the type of the payloads
      * @param signals one or more different signal names

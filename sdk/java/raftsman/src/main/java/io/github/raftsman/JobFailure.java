@@ -29,7 +29,7 @@ public final class JobFailure {
      * Returns how many retries follow this failure. It is 0 whenever the failure ends the run, so also after a permanent
      * failure and for a blocked job, unlike {@link JobContext#retriesLeft}.
      *
-     * @return the number, or an empty optional if an older JobTracker does not report it
+     * @return the number, which is always present
      */
     public OptionalInt retriesLeft() {
         return action == Action.EXECUTE_FAILED ? OptionalInt.of(0) : job.retriesLeft();

@@ -129,10 +129,8 @@ public class JobHandle {
      *
      * @param after the {@linkplain LogPage#cursor cursor} of the previous page; null or empty for the first line
      * @return the lines and the next cursor
-     * @throws ConflictException if the cluster is below feature level 19
      */
     public LogPage logs(String after) {
-        client.requireLevel(FeatureLevels.V0_1_3, "log cursors");
         return readLogs("&after=" + (after == null || after.isEmpty() ? "start" : Ids.encodePathSegment(after)));
     }
 
@@ -207,13 +205,11 @@ public class JobHandle {
      * @param overrides the input of this run
      * @param reason a note for the job log, or null
      * @return TRIGGERED or NOT_FOUND
-     * @throws ConflictException if the cluster is below feature level 8
      * @throws InvalidRequestException if the overrides are invalid, or the job's only run is already ready or running
      */
     public Outcome trigger(RunOverrides overrides, String reason) {
         Map<String, Object> body = reasonBody(reason);
         body.put("overrides", overrides.json());
-        client.requireOverridesSupport();
         return client.api().operation("POST", path + "/trigger", body);
     }
 
@@ -229,7 +225,6 @@ public class JobHandle {
         Map<String, Object> body = reasonBody(reason);
         if (overrides != null) {
             body.put("overrides", overrides.json());
-            client.requireOverridesSupport();
         }
         String runId = Json.text(client.api().post(path + "/trigger", body), "run_id", "");
         if (runId.isEmpty()) {
@@ -255,11 +250,10 @@ public class JobHandle {
      * @param options such as {@code RetryOptions.create().includeFailed()}
      * @param reason a note for the job log, or null
      * @return ACCEPTED, NOT_DEAD or NOT_FOUND
-     * @throws ConflictException if the cluster's feature level is too low for an option
      */
     public Outcome retry(RetryOptions options, String reason) {
         Map<String, Object> body = reasonBody(reason);
-        body.putAll(options.jsonFor(client));
+        body.putAll(options.json());
         return client.api().operation("POST", path + "/retry", body);
     }
 
@@ -270,7 +264,6 @@ public class JobHandle {
      * @param skip the failed steps that are to count as successful
      * @param reason a note for the job log, or null
      * @return ACCEPTED, NOT_DEAD or NOT_FOUND
-     * @throws ConflictException if the cluster is below feature level 9
      */
     public Outcome retry(List<String> rerun, List<String> skip, String reason) {
         return retry(RetryOptions.create().with("rerun_steps", rerun).with("skip_steps", skip), reason);
@@ -281,24 +274,20 @@ public class JobHandle {
      *
      * @param reason a note for the job log, or null
      * @return ACCEPTED, NOT_DEAD or NOT_FOUND
-     * @throws ConflictException if the cluster is below feature level 16
      */
     public Outcome retryFromStart(String reason) {
         return retry(RetryOptions.create().fromStart(), reason);
     }
 
     /**
-     * Marks the job's most recent FAILED or DEAD run as handled, so that it no longer counts as a problem. Below
-     * feature level 19, only a dead run is selected.
+     * Marks the job's most recent FAILED or DEAD run as handled, so that it no longer counts as a problem.
      *
      * @param reason a note for the job log, or null
      * @return the outcome
      */
     public DismissOutcome dismiss(String reason) {
         Map<String, Object> body = reasonBody(reason);
-        if (client.hasLevel(FeatureLevels.V0_1_3)) {
-            body.put("include_failed", true);
-        }
+        body.put("include_failed", true);
         return client.api()
                 .operation("POST", path + "/dismiss", body, DismissOutcome.NOT_FOUND, DismissOutcome.UNKNOWN);
     }
@@ -341,10 +330,8 @@ public class JobHandle {
      *
      * @param backfill the range and settings
      * @return the backfill's job id and size
-     * @throws ConflictException if the cluster is below feature level 9
      */
     public BackfillResult backfill(Backfill backfill) {
-        client.requireWorkflowSupport();
         return new BackfillResult(client.api().post(path + "/backfill", backfill.json()));
     }
 
@@ -367,11 +354,7 @@ public class JobHandle {
      */
     public Outcome update(Job changes, String reason) {
         Map<String, Object> body = reasonBody(reason);
-        // Below that level no payload is secret, and an older JobTracker rejects the field even if it is false.
-        boolean isRedundant =
-                Boolean.FALSE.equals(changes.json().get("secret_payload")) && !client.hasLevel(FeatureLevels.V0_1_3);
-        body.put("job", (isRedundant ? changes.without("secret_payload") : changes).json());
-        client.requireSupport(changes);
+        body.put("job", changes.json());
         return client.api().operation("POST", path + "/update", body);
     }
 

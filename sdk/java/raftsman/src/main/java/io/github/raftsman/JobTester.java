@@ -266,7 +266,7 @@ public final class JobTester {
             if (path.equals("/v1/emit")) {
                 Json.objects(Json.read(body), "items").forEach(item -> items.add(Json.bytes(item, "payload")));
             }
-            return "{\"feature_level\":" + Integer.MAX_VALUE + '}';
+            return "{}";
         }
     }
 }

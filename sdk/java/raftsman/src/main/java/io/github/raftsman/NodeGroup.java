@@ -65,10 +65,8 @@ public final class NodeGroup {
      *
      * @param reason a note for the job logs, or null
      * @return the number of cancelled jobs
-     * @throws ConflictException if the cluster is below feature level 19
      */
     public long cancelWaiting(String reason) {
-        client.requireLevel(FeatureLevels.V0_1_3, "cancelWaiting");
         Map<String, Object> body = JobHandle.reasonBody(reason);
         long cancelled = 0;
         while (true) {

@@ -15,6 +15,9 @@ import java.util.concurrent.atomic.AtomicLong;
  * response lists executions to start and to stop.
  */
 final class Poller {
+    /** The limit for each text of an error's origin, until a poll reports the cluster's. */
+    private static final int ORIGIN_BYTES_MAX = 256;
+
     static final Duration TERMINATE_GRACE_DEFAULT = Duration.ofSeconds(10);
 
     private static final Log LOG = Log.of(TaskTracker.class);
@@ -46,7 +49,7 @@ final class Poller {
     private volatile long leaseDeadline;
     private volatile long downloadingUntil = MonotonicClock.now();
     private volatile boolean hasResponse;
-    private volatile int originBytesMax;
+    private volatile int originBytesMax = ORIGIN_BYTES_MAX;
     private volatile int resultLinesBytesMax;
     private volatile int progressMessageBytesMax;
     private volatile boolean isDrainedByOperator;
@@ -259,7 +262,7 @@ final class Poller {
             stopExecutions(response);
             return true;
         } catch (RaftsmanException e) {
-            // The JobTracker may be older, or the session may have ended. The next poll reports any lasting problem.
+            // The session may have ended. The next poll reports any lasting problem.
             return PollRetries.isOutage(e) || e.isForeign();
         }
     }
@@ -269,10 +272,7 @@ final class Poller {
         body.put("poll_number", pollNumber);
         body.put("capacity", owner.concurrency());
         body.put("kinds", owner.kinds());
-        if (!owner.labels().isEmpty()) {
-            // An older JobTracker rejects the field, even if it is empty.
-            body.put("labels", owner.labels());
-        }
+        body.put("labels", owner.labels());
         body.put("running", executions.runningTokens());
         body.put("owed", executions.unacknowledgedTokens());
         body.put("draining", owner.isDraining());
@@ -288,7 +288,7 @@ final class Poller {
         renewLease(response, sentAt);
         Map<String, Object> limits = Json.object(response, "limits");
         Map<String, Object> drain = Json.object(response, "drain");
-        originBytesMax = (int) Json.number(limits, "error_origin_bytes_max", 0);
+        originBytesMax = (int) Json.number(limits, "error_origin_bytes_max", ORIGIN_BYTES_MAX);
         resultLinesBytesMax = (int) Json.number(limits, "result_lines_bytes_max", 0);
         progressMessageBytesMax = (int) Json.number(limits, "progress_message_bytes_max", 0);
         executions.acknowledgeSamples(response);

@@ -38,8 +38,6 @@ final class Reporter {
 
     private static final Duration LINGER = Duration.ofMillis(5);
 
-    private static final Duration LIMITS_CHECK_INTERVAL = Duration.ofMillis(100);
-
     private final ExecutionTable executions;
     private final ApiClient api;
     private final Map<String, Object> sessionFields;
@@ -48,8 +46,6 @@ final class Reporter {
     private final ThrottledLog failureLog = new ThrottledLog(LOG);
     private final ThrottledLog droppedLinesLog = new ThrottledLog(LOG);
     private final Deque<List<Completion>> postponed = new ArrayDeque<>();
-    /** Stored results with an error origin, which wait until a poll has shown whether the cluster accepts that. */
-    private final List<Completion> awaitingLimits = new ArrayList<>();
 
     private final Backoff backoff;
     private long retryAt = MonotonicClock.now();
@@ -74,7 +70,7 @@ final class Reporter {
             if (previousResults >= LOADED_RESULTS_MIN) {
                 executions.awaitMoreFinished(previousResults, MonotonicClock.deadlineAfter(LINGER));
             }
-            List<Completion> finished = takeDeliverable();
+            List<Completion> finished = executions.takeFinished();
             previousResults = finished.size();
             deliverInBatches(finished);
             if (!postponed.isEmpty() && MonotonicClock.hasPassed(retryAt) && deliver(postponed.remove())) {
@@ -87,22 +83,7 @@ final class Reporter {
     }
 
     private long nextAttemptAt() {
-        if (!awaitingLimits.isEmpty()) {
-            return MonotonicClock.deadlineAfter(LIMITS_CHECK_INTERVAL);
-        }
         return postponed.isEmpty() ? MonotonicClock.deadlineAfter(FOREVER) : retryAt;
-    }
-
-    private List<Completion> takeDeliverable() {
-        List<Completion> finished = executions.takeFinished();
-        if (poller.hasResponse()) {
-            finished.addAll(awaitingLimits);
-            awaitingLimits.clear();
-        } else {
-            finished.stream().filter(Completion::hasOrigin).forEach(awaitingLimits::add);
-            finished.removeIf(Completion::hasOrigin);
-        }
-        return finished;
     }
 
     private void reportRunning() {

@@ -26,7 +26,7 @@ final class ResponseFields {
         BY_POST_PATH.put("/v1/inputs", "inputs");
         BY_POST_PATH.put(CheckpointStore.READ_PATH, "execution");
         BY_POST_PATH.put(CheckpointStore.WRITE_PATH, "execution");
-        BY_POST_PATH.put("/v1/hear", "feedback");
+        BY_POST_PATH.put("/v1/poll-feedback", "feedback");
         BY_POST_PATH.put("/v1/clients", "client_id");
         BY_POST_PATH.put(GroupSchedules.PREVIEW_PATH, "instants");
 
@@ -50,7 +50,7 @@ final class ResponseFields {
         add("POST /v1/groups/[^/]+/(pause|resume)", "changed");
         add("POST /v1/groups/[^/]+/cancel-waiting", "cancelled");
         add("GET /v1/schedules", "schedules");
-        add("GET /v1/cluster", "feature_level");
+        add("GET /v1/cluster", "nodes");
         add("GET " + GATES, "gates");
         add("GET " + GATES + "/[^/?]+", "gate");
         add("GET /v1/calendars", "calendars");

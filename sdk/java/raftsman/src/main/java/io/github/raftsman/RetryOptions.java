@@ -30,7 +30,7 @@ public final class RetryOptions {
     }
 
     /**
-     * Selects the most recent run that is FAILED or DEAD, instead of only a dead one. Requires feature level 19.
+     * Selects the most recent run that is FAILED or DEAD, instead of only a dead one.
      *
      * @return a modified copy
      */
@@ -39,7 +39,7 @@ public final class RetryOptions {
     }
 
     /**
-     * Lets the new run keep no checkpoints, signals or finished steps. Requires feature level 16.
+     * Lets the new run keep no checkpoints, signals or finished steps.
      *
      * @return a modified copy
      */
@@ -67,15 +67,7 @@ public final class RetryOptions {
         return with("skip_steps", new ArrayList<>(steps));
     }
 
-    /** Returns the request's fields, after checking that the cluster would not ignore one. */
-    Map<String, Object> jsonFor(JobClient client) {
-        if (json.containsKey("include_failed")) {
-            client.requireLevel(FeatureLevels.V0_1_3, "includeFailed");
-        } else if (json.containsKey("from_start")) {
-            client.requireLevel(FeatureLevels.CHECKPOINTS, "retryFromStart");
-        } else if (!json.isEmpty()) {
-            client.requireWorkflowSupport();
-        }
+    Map<String, Object> json() {
         return json;
     }
 

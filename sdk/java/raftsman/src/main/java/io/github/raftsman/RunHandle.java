@@ -83,11 +83,7 @@ public final class RunHandle {
         Map<String, Object> body = new LinkedHashMap<>();
         body.put("name", name);
         body.put("payload_base64", Json.base64(client.payloads().encodeResult(payload, Payloads.typeOf(payload))));
-        try {
-            return Json.text(client.api().post(path + "/signal", body, key), "run_id", "");
-        } catch (RaftsmanException e) {
-            throw FeatureLevels.explainOldCluster(e, "signals");
-        }
+        return Json.text(client.api().post(path + "/signal", body, key), "run_id", "");
     }
 
     /**
@@ -119,7 +115,6 @@ public final class RunHandle {
      * @return REQUESTED, NOT_EXECUTING, ALREADY_FINISHED or NOT_FOUND
      */
     public Outcome terminateWithCleanup(String reason) {
-        client.requireCompositionSupport();
         Map<String, Object> body = JobHandle.reasonBody(reason);
         body.put("cleanup", true);
         return client.api().operation("POST", JobClient.runPath(runId()) + "/terminate", body);
@@ -197,11 +192,7 @@ public final class RunHandle {
     }
 
     private RunCheckpoints readCheckpoints(String query) {
-        try {
-            return new RunCheckpoints(client.api().get(path + "/checkpoints" + query));
-        } catch (RaftsmanException e) {
-            throw FeatureLevels.explainOldCluster(e, "checkpoints");
-        }
+        return new RunCheckpoints(client.api().get(path + "/checkpoints" + query));
     }
 
     private Map<String, Object> readSteps() {

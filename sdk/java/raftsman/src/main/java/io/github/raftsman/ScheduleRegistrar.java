@@ -125,7 +125,7 @@ final class ScheduleRegistrar {
             return new SubmittedJob(client, stored.jobId(), Outcome.EXISTS, stored.revision(), true, null);
         }
         Job sent = changed.needsStoredJob() ? changed.keepingEncodingOf(stored.job(), payloads) : job;
-        if (job.json().containsKey("repeat") && client.hasLevel(FeatureLevels.URL_JOBS)) {
+        if (job.json().containsKey("repeat")) {
             // A changed schedule keeps its next time and its count.
             sent = sent.with("on_conflict", "CONTINUE");
         }
@@ -145,10 +145,6 @@ final class ScheduleRegistrar {
         if (stored.json().get("end_time") == null || !changed.job.json().containsKey("repeat")) {
             return false;
         }
-        if (!client.hasLevel(FeatureLevels.PLANS)) {
-            return changed.hasFinishedAs(stored, payloads) || declared.hasFinishedAs(stored, payloads);
-        }
-        client.requireSupport(changed.job);
         Map<String, String> params = new LinkedHashMap<>();
         for (String name : changed.job.params().keySet()) {
             Job source = declared.job.params().containsKey(name) ? changed.job : stored.job();
@@ -203,10 +199,7 @@ final class ScheduleRegistrar {
                 retryDelay = RETRY_DELAY_MIN;
                 pause(renewAfter);
             } catch (RuntimeException e) {
-                boolean isOldServer = e instanceof RaftsmanException
-                        && ((RaftsmanException) e).reason().equals("PATH_UNKNOWN");
-                String hint = isOldServer ? ", because pruning needs feature level 14; upgrade all JobTrackers" : "";
-                warn("cannot declare the schedule set " + scheduleSet + hint + "; retrying", e);
+                warn("cannot declare the schedule set " + scheduleSet + "; retrying", e);
                 pause(retryDelay);
                 retryDelay = Collections.min(Arrays.asList(retryDelay.multipliedBy(2), renewAfter, RETRY_DELAY_MAX));
             }

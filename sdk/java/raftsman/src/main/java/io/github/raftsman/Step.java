@@ -130,7 +130,7 @@ public final class Step {
 
     /**
      * Creates a step that only waits for a signal, whose payload becomes its result. The step's {@link #timeout} limits
-     * the wait, and defaults to 366 days. Requires feature level 16.
+     * the wait, and defaults to 366 days.
      *
      * @param name the step's name
      * @param signal the signal's name
@@ -503,7 +503,7 @@ public final class Step {
 
     /**
      * Declares and uses a gate. It is created if it does not exist, and otherwise takes these limits unless an operator
-     * has set its limits. Requires feature level 10.
+     * has set its limits.
      *
      * @param gate the name and limits
      * @return a modified copy
@@ -513,7 +513,7 @@ public final class Step {
     }
 
     /**
-     * Uses an existing gate of the node group, with the limits that it has. Requires feature level 10.
+     * Uses an existing gate of the node group, with the limits that it has.
      *
      * @param name the gate's name
      * @return a modified copy

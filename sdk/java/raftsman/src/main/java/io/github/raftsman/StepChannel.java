@@ -77,7 +77,6 @@ final class StepChannel {
             try {
                 sendBatch();
                 if (!result.stepFields().isEmpty()) {
-                    requireSupport(result.stepFields());
                     emit(result.stepFields());
                 }
             } catch (RuntimeException e) {
@@ -159,47 +158,10 @@ final class StepChannel {
         body.putAll(fields);
         // Returned steps inherit this from their job.
         body.remove("secret_payload");
-        String response = transport.send("/v1/emit", Json.write(body));
-        // An older leader ignores these options. Failing the execution discards the steps.
-        if (FeatureLevels.usesCompositionFields(fields)
-                && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.COMPOSITION) {
-            throw FeatureLevels.tooLowFor("steps with onlyIf, optional or secrets");
-        }
-        if (FeatureLevels.usesHealthFields(fields)
-                && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.HEALTH) {
-            throw FeatureLevels.tooLowFor("steps with approvers");
-        }
-        if (FeatureLevels.usesCheckpointFields(fields)
-                && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.CHECKPOINTS) {
-            throw FeatureLevels.tooLowFor("steps with signal or atMostOnce");
-        }
-        if (FeatureLevels.callsUrl(fields)
-                && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.URL_JOBS) {
-            throw FeatureLevels.tooLowFor("steps that call a URL");
-        }
-        if (FeatureLevels.usesLevel19Fields(fields)
-                && Json.number(Json.read(response), "feature_level", 0) < FeatureLevels.V0_1_3) {
-            throw FeatureLevels.tooLowFor("steps with breakers");
-        }
+        transport.send("/v1/emit", Json.write(body));
     }
 
-    private void requireSupport(Map<String, Object> stepFields) {
-        if (!FeatureLevels.usesGateFields(stepFields)) {
-            return;
-        }
-        long level;
-        try {
-            level = FeatureLevels.read(transport::send);
-        } catch (AccessException taskTrackerToken) {
-            // Such a token may not read the level. The JobTracker still rejects a gate that it does not support.
-            return;
-        }
-        if (level < FeatureLevels.GATES) {
-            throw FeatureLevels.tooLowFor("steps with gates");
-        }
-    }
-
-    /** Makes at least one attempt, so that a runner can still succeed during its grace period. No body means GET. */
+    /** Makes at least one attempt, so that a runner can still succeed during its grace period. */
     private static String call(ApiClient api, Supplier<String> cancelReason, String path, String json) {
         boolean[] isRetry = new boolean[1];
         Supplier<String> attempt = () -> {
@@ -211,8 +173,7 @@ final class StepChannel {
             return json;
         };
         long never = MonotonicClock.deadlineAfter(Duration.ofDays(36_500));
-        ApiClient.Request request =
-                new ApiClient.Request(json == null ? "GET" : "POST", path, null, attempt, READ_TIMEOUT, never);
+        ApiClient.Request request = new ApiClient.Request("POST", path, null, attempt, READ_TIMEOUT, never);
         request.retryRule = failure -> {
             boolean isRetried = shouldRetry(failure, path, json);
             if (isRetried) {
@@ -227,16 +188,12 @@ final class StepChannel {
     private static boolean shouldRetry(RaftsmanException failure, String path, String json) {
         if (failure.isForeign()) {
             boolean canSplit = failure.status() == 413
-                    && json != null
                     && Json.objects(Json.read(json), "items").size() > 1;
             return !canSplit;
         }
         boolean isCheckpointCall = path.startsWith("/v1/checkpoints/");
-        if (isCheckpointCall && FeatureLevels.lacksWorkerCall(failure)) {
-            return false;
-        }
         if (failure.status() == 403) {
-            // The cluster also denies steps outside may_spawn, and reading the feature level.
+            // The cluster also denies steps outside may_spawn.
             return path.equals("/v1/inputs")
                     || isCheckpointCall
                     || (path.equals("/v1/emit") && !Json.read(json).containsKey("steps"));

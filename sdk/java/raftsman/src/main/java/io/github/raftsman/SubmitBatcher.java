@@ -24,36 +24,28 @@ final class SubmitBatcher {
 
     private final SubmitQueue queue = new SubmitQueue();
     private final ApiClient api;
-    private final LevelCheck levels;
     private final Duration requestTimeout;
     private final Duration linger;
     private volatile long drainDeadline;
     private volatile boolean isClosed;
 
-    /** The sender of a batch calls it. Callers that did so before they queued would lose their order. */
-    interface LevelCheck {
-        /** Throws an exception if the cluster's feature level is lower. */
-        void require(int level, long deadline);
+    SubmitBatcher(ApiClient api, Duration requestTimeout) {
+        this(api, requestTimeout, LINGER);
     }
 
-    SubmitBatcher(ApiClient api, LevelCheck levels, Duration requestTimeout) {
-        this(api, levels, requestTimeout, LINGER);
-    }
-
-    SubmitBatcher(ApiClient api, LevelCheck levels, Duration requestTimeout, Duration linger) {
+    SubmitBatcher(ApiClient api, Duration requestTimeout, Duration linger) {
         this.api = api;
-        this.levels = levels;
         this.requestTimeout = requestTimeout;
         this.linger = linger;
     }
 
     /** Submits a job or a batch, and returns the response. A job without a request id may share its request. */
-    Map<String, Object> submit(Map<String, Object> body, String requestId, int level) {
+    Map<String, Object> submit(Map<String, Object> body, String requestId) {
         if (isClosed) {
             throw new UnavailableException("CLOSED", "the client is closed", false, false, null);
         }
-        SubmitCall call = new SubmitCall(body, requestId, level, MonotonicClock.deadlineAfter(requestTimeout));
-        Map<String, Object> result = perform(call, level);
+        SubmitCall call = new SubmitCall(body, requestId, MonotonicClock.deadlineAfter(requestTimeout));
+        Map<String, Object> result = perform(call);
         Map<String, Object> rejection = Json.object(result, "refusal");
         if (rejection.isEmpty()) {
             return result;
@@ -62,7 +54,7 @@ final class SubmitBatcher {
         if (!call.orderKeys.isEmpty() || requestId != null || nanosLeft(call) < RESEND_NANOS_MIN) {
             throw ErrorMapper.fromRejection(rejection);
         }
-        return perform(new SubmitCall(body, OrderedIds.next(), level, call.deadline), level);
+        return perform(new SubmitCall(body, OrderedIds.next(), call.deadline));
     }
 
     /** Rejects further submits, and waits for the queued ones while they make progress. */
@@ -76,13 +68,13 @@ final class SubmitBatcher {
         }
     }
 
-    private Map<String, Object> perform(SubmitCall call, int level) {
+    private Map<String, Object> perform(SubmitCall call) {
         queue.add(call);
         long lingerEnd = MonotonicClock.deadlineAfter(call.lane.isLoaded() ? linger.plus(linger) : linger);
         try {
             while (!call.hasLeft) {
                 if (call.isSender) {
-                    send(call, level);
+                    send(call);
                 } else if (call.lingers && MonotonicClock.hasPassed(lingerEnd)) {
                     queue.stopLingering(call);
                 } else if (mustGiveUp(call, 0)) {
@@ -105,14 +97,12 @@ final class SubmitBatcher {
         return call.result;
     }
 
-    private void send(SubmitCall sender, int level) {
+    private void send(SubmitCall sender) {
         ApiClient.Request request = ApiClient.postRequest(null, null, null, sender.deadline);
         request.maybeDone = sender.maybeDone;
         request.beforeAttempt = () -> awaitWindow(sender, request);
         request.afterFailure = failure -> queue.failAttempt(sender, failure, request.maybeDone);
         try {
-            requireTime(sender, request);
-            levels.require(level, sender.deadline);
             requireTime(sender, request);
             queue.settle(sender, api.sendForJson(request), null);
             if (isClosed) {

@@ -42,8 +42,8 @@ final class SubmitCall {
 
     private final Thread thread = Thread.currentThread();
 
-    /** The body is a job or a batch. Only calls that need the same feature level share a request. */
-    SubmitCall(Map<String, Object> body, String requestId, int level, long deadline) {
+    /** The body is a job or a batch. */
+    SubmitCall(Map<String, Object> body, String requestId, long deadline) {
         List<Map<String, Object>> batchJobs = Json.objects(body, "jobs");
         this.json = Json.write(body);
         this.requestId = requestId;
@@ -55,7 +55,7 @@ final class SubmitCall {
         for (Map<String, Object> job : batchSize > 0 ? batchJobs : Collections.singletonList(body)) {
             addOrderKeys(job);
         }
-        this.laneKey = Arrays.asList(groups, requestId == null, submitter == null, level);
+        this.laneKey = Arrays.asList(groups, requestId == null, submitter == null);
     }
 
     private static Object groupsOf(Map<String, Object> job) {

@@ -67,17 +67,6 @@ public final class SubmittedJob extends JobHandle {
     }
 
     /**
-     * Alias of {@link #rejection}, for compatibility.
-     *
-     * @return the error, or null unless the outcome is REFUSED
-     * @hidden
-     */
-    @SuppressWarnings("InvalidBlockTag") // Error Prone does not recognize @hidden.
-    public RaftsmanException refusal() {
-        return rejection();
-    }
-
-    /**
      * Returns the job id.
      *
      * @return an id such as {@code 42.0}

@@ -154,17 +154,6 @@ public final class TaskTracker implements AutoCloseable {
         session.concurrency(validateConcurrency(concurrency));
     }
 
-    /**
-     * Alias of {@link #concurrency}, for compatibility.
-     *
-     * @param slots the concurrency
-     * @hidden
-     */
-    @SuppressWarnings("InvalidBlockTag") // Error Prone does not recognize @hidden.
-    public void slots(int slots) {
-        concurrency(slots);
-    }
-
     private static int validateConcurrency(int concurrency) {
         if (concurrency < 1 || concurrency > CONCURRENCY_MAX) {
             throw new SettingException("invalid concurrency " + concurrency + "; use 1 to " + CONCURRENCY_MAX);
@@ -546,18 +535,6 @@ public final class TaskTracker implements AutoCloseable {
         public Builder concurrency(int concurrency) {
             this.concurrency = validateConcurrency(concurrency);
             return this;
-        }
-
-        /**
-         * Alias of {@link #concurrency}, for compatibility.
-         *
-         * @param slots the concurrency
-         * @return this builder
-         * @hidden
-         */
-        @SuppressWarnings("InvalidBlockTag") // Error Prone does not recognize @hidden.
-        public Builder slots(int slots) {
-            return concurrency(slots);
         }
 
         /**

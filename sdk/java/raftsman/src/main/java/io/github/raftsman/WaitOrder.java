@@ -15,8 +15,7 @@ import java.util.Map;
  */
 final class WaitOrder {
     static final String RACE_ADVICE =
-            "waits race only if they begin together on an upgraded cluster; otherwise use receiveAny, or receive with a"
-                    + " timeout";
+            "waits race only if they begin together; otherwise use receiveAny, or receive with a timeout";
     static final String IDLE_WARNING = "the run parks for its remaining waits; if they have lost a race,"
             + " use receiveAny, interrupt them, or do the later work in once";
 

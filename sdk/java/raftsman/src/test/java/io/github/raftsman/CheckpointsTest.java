@@ -1,11 +1,9 @@
 package io.github.raftsman;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.raftsman.FakeJobTracker.Response;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -15,7 +13,6 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.function.Executable;
 
 /** Covers the tester, the annotations and Java's exceptions. The conformance suite covers the calls on a cluster. */
 @Timeout(60)
@@ -189,49 +186,5 @@ class CheckpointsTest {
         assertEquals(expected.fixedDelay(true).repeat(Duration.ofSeconds(30)).atMostOnce(true), schedules.get(0).job);
         assertThrows(SettingException.class, () -> JobTester.ofMethods(new TwoTimings()));
         assertThrows(SettingException.class, () -> JobTester.ofMethods(new RetriedAtMostOnce()));
-    }
-
-    @Test
-    void newFieldsAreNotSentToAClusterThatCouldIgnoreThem() throws Exception {
-        try (FakeJobTracker cluster = new FakeJobTracker();
-                JobClient client = JobClient.connect(cluster.address())) {
-            cluster.on("GET /v1/cluster", any -> Response.ok("{\"feature_level\":15}"));
-            List<Executable> calls = Arrays.asList(
-                    () -> client.submit(Job.of("k").atMostOnce(true)),
-                    () -> client.submit(Job.workflow(Step.nested("a", Step.signal("b", "go")))),
-                    () -> client.job("1.0").update(Job.changes().fixedDelay(true), null),
-                    () -> client.job("1.0").retryFromStart(null),
-                    () -> client.run("1.0/0").checkpoints());
-            calls.forEach(call -> assertEquals(
-                    "NODE_BEHIND", assertThrows(ConflictException.class, call).reason()));
-            assertFalse(cluster.requests.stream().anyMatch(request -> request.route.startsWith("POST")));
-        }
-    }
-
-    @Test
-    void returnedStepsFailIfTheLeaderCouldIgnoreTheirFields() {
-        StepChannel channel = new StepChannel((path, body) -> "{\"feature_level\":15}", Collections.emptyMap());
-        assertEquals(
-                Action.EXECUTE_FAILED,
-                channel.finish(Result.steps(Step.of("k").atMostOnce())).action());
-    }
-
-    @Test
-    void callThatAnOlderLeaderDoesNotKnowAsksForAnUpgrade() throws Exception {
-        String denial = Response.error(403, "PERMISSION_DENIED", false)
-                .body
-                .replace("scripted error", "this call requires a token that has the role admin");
-        TaskTracker.Builder worker =
-                TaskTracker.builder("g").stopsWithProcess(false).runner(this::fulfil);
-        try (FakeJobTracker cluster = new FakeJobTracker();
-                TaskTracker tracker = worker.addresses(cluster.address()).build()) {
-            tracker.start();
-            for (Response response :
-                    Arrays.asList(Response.error(501, "UNSUPPORTED", false), new Response(403, denial))) {
-                cluster.on("POST /v1/checkpoints/write", any -> response);
-                cluster.push(String.valueOf(response.status), "k", "");
-                assertTrue(Json.text(cluster.awaitResult(), "error", "").contains("upgrade"));
-            }
-        }
     }
 }

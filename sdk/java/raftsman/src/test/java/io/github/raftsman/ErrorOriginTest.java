@@ -1,7 +1,6 @@
 package io.github.raftsman;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -76,7 +75,7 @@ class ErrorOriginTest {
     }
 
     @Test
-    void returnedFailureHasTheOriginOfItsCauseWhileTheClusterAcceptsIt() throws Exception {
+    void returnedFailureHasTheOriginOfItsCause() throws Exception {
         Throwable caught = assertThrows(IOException.class, Orders::fetch);
         TaskTracker.Builder worker = TaskTracker.builder("g")
                 .stopsWithProcess(false)
@@ -85,9 +84,6 @@ class ErrorOriginTest {
                 TaskTracker tracker = worker.addresses(cluster.address()).build()) {
             tracker.start();
             cluster.push("1", "k", "");
-            assertFalse(cluster.awaitResult().containsKey("error_origin"));
-            cluster.limits = "{\"error_origin_bytes_max\":256}";
-            cluster.push("2", "k", "");
             assertEquals(
                     "java.io.IOException in Orders.fetch", summary(Json.object(cluster.awaitResult(), "error_origin")));
         }

@@ -19,7 +19,7 @@ class FeedbackSubscriptionTest {
     private static final String DEAD = "{\"run_id\":\"2.0/0\",\"state\":\"DEAD\",\"error\":\"why\",\"attempt\":3}";
 
     private static boolean listsRun(RecordedRequest request, String list, String run) {
-        return request.route.equals("POST /v1/hear")
+        return request.route.equals("POST /v1/poll-feedback")
                 && Json.write(request.body.get(list)).contains('"' + run + '"');
     }
 
@@ -31,7 +31,8 @@ class FeedbackSubscriptionTest {
                         .addresses(jobTracker.address())
                         .identity("c1")
                         .build()) {
-            jobTracker.on("POST /v1/hear", any -> Response.ok("{\"feedback\":[" + SUCCEEDED + "," + DEAD + "]}"));
+            jobTracker.on(
+                    "POST /v1/poll-feedback", any -> Response.ok("{\"feedback\":[" + SUCCEEDED + "," + DEAD + "]}"));
             Subscription shop = client.listen("shop", feedback -> {
                 received.add(feedback.runId() + feedback.resultText() + feedback.state());
                 if (!feedback.isSuccess()) {

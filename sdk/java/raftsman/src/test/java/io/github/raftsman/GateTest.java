@@ -1,7 +1,6 @@
 package io.github.raftsman;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -9,8 +8,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.github.raftsman.FakeJobTracker.Response;
 import java.io.IOException;
 import java.time.Duration;
-import java.time.Instant;
-import java.util.Arrays;
 import java.util.Collections;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -38,49 +35,12 @@ class GateTest {
         jobTracker.close();
     }
 
-    private void setLevel(int level) {
-        jobTracker.on("GET /v1/cluster", any -> Response.ok("{\"feature_level\":" + level + "}"));
-    }
-
     @Test
-    void nothingIsSentUntilTheFeatureLevelIs10() throws InterruptedException {
-        setLevel(9);
-        Job plain = Job.of("a");
-        for (Job job : Arrays.asList(
-                plain.gate("exports"),
-                plain.taskId("t").debounce(Duration.ofSeconds(5)),
-                plain.calendar("office").cron("0 0 * * *"),
-                plain.endTime(Instant.EPOCH),
-                plain.spread(Duration.ofSeconds(5)),
-                Job.workflow(Step.nested("outer", Step.of("a").gate(EXPORTS))))) {
-            assertThrows(ConflictException.class, () -> client.submit(job));
-            assertThrows(ConflictException.class, () -> client.submitAll(Arrays.asList(plain, job)));
-            assertThrows(ConflictException.class, () -> client.job("1.0").update(job, null));
-        }
-        assertThrows(ConflictException.class, () -> client.gates("g").set(EXPORTS));
-        assertThrows(ConflictException.class, () -> client.calendars().set(WorkCalendar.of("office")));
-        assertFalse(jobTracker.requests.stream().anyMatch(request -> request.route.startsWith("POST")));
-        setLevel(10);
-        client.submit(plain.gate(EXPORTS).gateKey("acme"));
+    void gateIsDeclaredWithItsLimitsAndKey() throws InterruptedException {
+        client.submit(Job.of("a").gate(EXPORTS).gateKey("acme"));
         assertEquals(
                 "{\"name\":\"exports\",\"limits\":{\"total_concurrency\":0},\"key\":\"acme\"}",
                 Json.write(jobTracker.await("jobs").body.get("gate")));
-    }
-
-    @Test
-    void returnedStepsWithAGateFailBelowLevel10() throws InterruptedException {
-        setLevel(9);
-        jobTracker.push("7", "k", "");
-        TaskTracker tracker = TaskTracker.builder("trade")
-                .addresses(jobTracker.address())
-                .stopsWithProcess(false)
-                .runner("k", job -> Result.steps(Step.of("a").gate(EXPORTS)))
-                .start();
-        try {
-            assertTrue(Json.text(jobTracker.awaitResult(), "error", "").contains("feature level"));
-        } finally {
-            tracker.close();
-        }
     }
 
     @Test
@@ -92,7 +52,6 @@ class GateTest {
 
     @Test
     void missingGateIsNotReportedAsAMissingJob() {
-        setLevel(10);
         jobTracker.on("POST /v1/jobs/1.0/update", any -> Response.error(404, "GATE_NOT_FOUND", false));
         assertThrows(
                 NotFoundException.class,

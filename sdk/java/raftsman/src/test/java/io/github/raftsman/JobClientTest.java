@@ -165,17 +165,14 @@ class JobClientTest {
     }
 
     @Test
-    void requestTimeoutAndItsAliasLimitRetries() {
+    void requestTimeoutLimitsRetries() {
         // The default timeout of 30 s would wait for the retry, which succeeds.
-        Duration timeout = Duration.ofMillis(300);
-        for (JobClient.Builder builder : Arrays.asList(
-                JobClient.builder().requestTimeout(timeout), JobClient.builder().patience(timeout))) {
-            respondWith(SUBMIT, Response.error(429, "BUSY", true).with("Retry-After", "2"), ACCEPTED);
-            try (JobClient shortTimeoutClient = builder.addresses(one.address()).build()) {
-                UnavailableException error =
-                        assertThrows(UnavailableException.class, () -> shortTimeoutClient.submit(Job.of("k")));
-                assertEquals("BUSY", error.reason());
-            }
+        JobClient.Builder builder = JobClient.builder().requestTimeout(Duration.ofMillis(300));
+        respondWith(SUBMIT, Response.error(429, "BUSY", true).with("Retry-After", "2"), ACCEPTED);
+        try (JobClient shortTimeoutClient = builder.addresses(one.address()).build()) {
+            UnavailableException error =
+                    assertThrows(UnavailableException.class, () -> shortTimeoutClient.submit(Job.of("k")));
+            assertEquals("BUSY", error.reason());
         }
     }
 
@@ -216,7 +213,6 @@ class JobClientTest {
         assertEquals(Outcome.EXISTS, jobs.get(0).outcome());
         assertEquals(Outcome.REFUSED, jobs.get(1).outcome());
         assertEquals("is empty", jobs.get(1).rejection().fieldViolations().get("kind"));
-        assertEquals(jobs.get(1).rejection(), jobs.get(1).refusal(), "the alias returns the same error");
         assertThrows(InvalidRequestException.class, () -> jobs.get(1).jobId());
     }
 
@@ -230,13 +226,11 @@ class JobClientTest {
     }
 
     @Test
-    void overridesAreSentOnlyToAClusterThatSupportsThem() throws InterruptedException {
+    void triggerSendsItsOverrides() throws InterruptedException {
         String trigger = "POST /v1/jobs/42.0/trigger";
-        respondWith("GET /v1/cluster", Response.ok("{\"feature_level\":7}"), Response.ok("{\"feature_level\":8}"));
         respondWith(trigger, Response.ok("{\"outcome\":\"TRIGGERED\"}"));
         RunOverrides overrides = RunOverrides.create().payload("").param("day", "monday");
         try (JobClient direct = JobClient.connect(one.address())) {
-            assertThrows(ConflictException.class, () -> direct.job("42.0").trigger(overrides, "too early"));
             assertEquals(Outcome.TRIGGERED, direct.job("42.0").trigger(overrides, null));
         }
         assertEquals(

@@ -2,7 +2,6 @@ package io.github.raftsman;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
 import java.time.Instant;
@@ -53,37 +52,27 @@ class JobTest {
     }
 
     @Test
-    void reportsRequireTheirFeatureLevel() {
+    void reportsAreEncoded() {
         for (ReportOn runs : ReportOn.values()) {
             Job job = Job.changes().notifyReportOn(runs);
             assertEquals("{\"notify\":{\"report_on\":\"" + runs + "\"}}", job.toJson());
-            assertEquals(runs != ReportOn.NEVER, FeatureLevels.usesLevel18Fields(job.json()));
         }
     }
 
     @Test
-    void closingFailuresNeedsItsFeatureLevel() {
+    void closingFailuresIsEncoded() {
         Job job = Job.changes().closeFailures(CloseFailures.ON_SUCCESS);
         assertEquals("{\"close_failures\":\"ON_SUCCESS\"}", job.toJson());
-        assertTrue(FeatureLevels.usesLevel19Fields(job.json()));
     }
 
     @Test
-    void nestedStepThatCallsAUrlRequiresItsFeatureLevel() {
-        Step nested = Step.nested("outer", Step.of("call", "raftsman.http"));
-        Job job = Job.changes().steps(Collections.singletonList(nested));
-        assertTrue(FeatureLevels.usesLevel18Fields(job.json()));
-    }
-
-    @Test
-    void approversAndFinishWithinRequireTheirFeatureLevel() {
+    void approversAndFinishWithinAreEncoded() {
         Job restricted = Job.changes()
                 .steps(Collections.singletonList(Step.approval("review").approvers("ann")));
         Job limited = Job.changes().notifyFinishWithin(Duration.ofSeconds(1));
         assertEquals(
                 "{\"steps\":[{\"name\":\"review\",\"approval\":true,\"approvers\":[\"ann\"]}]}", restricted.toJson());
         assertEquals("{\"notify\":{\"finish_within\":\"1000ms\"}}", limited.toJson());
-        assertTrue(FeatureLevels.usesHealthFields(restricted.json()) && FeatureLevels.usesHealthFields(limited.json()));
     }
 
     @Test

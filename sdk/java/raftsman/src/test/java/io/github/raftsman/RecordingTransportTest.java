@@ -92,7 +92,7 @@ class RecordingTransportTest {
         assertTrue(job.hasSecretPayload());
         assertEquals("hunter2", job.payloadText());
         assertFalse(job.toString().contains("hunter2"));
-        assertFalse(recorded(job.secretPayload(false)).toJson().contains("secret_payload"));
+        assertFalse(recorded(job.secretPayload(false)).hasSecretPayload());
     }
 
     @Test

@@ -159,7 +159,6 @@ class SchedulesTest {
     @Test
     void scheduleIsComparedAndDeclaredAsTheMiddlewareChangedIt() throws Exception {
         try (FakeJobTracker cluster = new FakeJobTracker()) {
-            cluster.on("GET /v1/cluster", any -> FakeJobTracker.Response.ok("{\"feature_level\":16}"));
             cluster.on(
                     "GET /v1/groups/eu/tasks/prod-once",
                     any -> FakeJobTracker.Response.ok(("{'job':{'job_id':'1.0','end_time':'2031-01-01T00:00:00Z',"
@@ -167,6 +166,8 @@ class SchedulesTest {
                                     + "'repeat':{'interval':'3600s','count':1}}}}")
                             .replace('\'', '"')));
             cluster.on("POST /v1/jobs", any -> FakeJobTracker.Response.ok("{\"outcome\":\"ACCEPTED\"}"));
+            String plan = "{'outcome':'ACCEPTED','plan':{'warnings':[{'code':'REPEATS_FINISHED_SCHEDULE'}]}}";
+            cluster.on("POST /v1/jobs?dry_run=true", any -> FakeJobTracker.Response.ok(plan.replace('\'', '"')));
             cluster.on(
                     "POST /v1/job-sets/shop/declare",
                     any -> FakeJobTracker.Response.ok(
@@ -197,7 +198,7 @@ class SchedulesTest {
     }
 
     @Test
-    void warningsExplainAnEndedScheduleAndAServerWithoutPruning() throws Exception {
+    void warningsExplainAnEndedScheduleAndAFailedDeclaration() throws Exception {
         BlockingQueue<String> warnings = new LinkedBlockingQueue<>();
         AppenderBase<ILoggingEvent> appender = new AppenderBase<ILoggingEvent>() {
             @Override
@@ -212,7 +213,7 @@ class SchedulesTest {
         logger.addAppender(appender);
         try (FakeJobTracker cluster = new FakeJobTracker()) {
             String violation = "{'@type':'type.googleapis.com/google.rpc.BadRequest',"
-                    + "'field_violations':[{'field':'end_time','description':'leaves no occurrence'}]}";
+                    + "'field_violations':[{'field':'end_time','description':'has passed','reason':'NO_OCCURRENCE'}]}";
             String rejection = FakeJobTracker.Response.error(400, "INVALID_ARGUMENT", false)
                     .body
                     .replace("]", "," + violation.replace('\'', '"') + "]");
@@ -225,7 +226,7 @@ class SchedulesTest {
                 String skipped = warnings.take();
                 assertTrue(skipped.contains("a stored schedule of that name is left unchanged"), skipped);
                 String undeclared = warnings.take();
-                assertTrue(undeclared.contains("pruning needs feature level 14"), undeclared);
+                assertTrue(undeclared.contains("cannot declare"), undeclared);
                 assertNull(tracker.failure());
             }
         } finally {

@@ -52,7 +52,7 @@ class SubmitBatcherTest {
         });
         server.on(BATCH, SubmitBatcherTest::accept);
         api = new ApiClient(Access.fromEnvironment().addresses(server.address()), LONG);
-        batcher = new SubmitBatcher(api, (level, deadline) -> {}, LONG, LONG);
+        batcher = new SubmitBatcher(api, LONG, LONG);
     }
 
     @AfterEach
@@ -80,7 +80,7 @@ class SubmitBatcherTest {
         queue("waiting");
         assertEquals("a", new Caller(job("a").nodeGroup("other")).jobId());
         Thread.currentThread().interrupt();
-        assertEquals("a", batcher.submit(job("a").json(), "own-key", 0).get("job_id"));
+        assertEquals("a", batcher.submit(job("a").json(), "own-key").get("job_id"));
         assertTrue(Thread.interrupted());
         assertEquals(SUBMIT, server.await(request -> "own-key".equals(request.key)).route);
     }
@@ -98,7 +98,7 @@ class SubmitBatcherTest {
 
     @Test
     void batchStopsWaitingForSlowRequests() throws Exception {
-        batcher = new SubmitBatcher(api, (level, deadline) -> {}, LONG);
+        batcher = new SubmitBatcher(api, LONG);
         fillLane();
         assertEquals("a", new Caller(job("a")).jobId());
         assertEquals(1, server.requests.size());
@@ -115,7 +115,7 @@ class SubmitBatcherTest {
 
     @Test
     void stalledBatchUnderLoadHoldsOthersBackOnlyBriefly() throws Exception {
-        batcher = new SubmitBatcher(api, (level, deadline) -> {}, LONG);
+        batcher = new SubmitBatcher(api, LONG);
         CompletableFuture<Void> responds = stallLargeBatch();
         assertEquals("a", new Caller(job("a")).jobId());
         responds.complete(null);
@@ -296,7 +296,7 @@ class SubmitBatcherTest {
         Caller(Job job) {
             task = new FutureTask<>(() -> {
                 try {
-                    return batcher.submit(job.json(), null, 0);
+                    return batcher.submit(job.json(), null);
                 } finally {
                     wasInterrupted = Thread.currentThread().isInterrupted();
                 }

@@ -24,7 +24,6 @@ class SubmitPipelineTest {
 
     SubmitPipelineTest() throws IOException {
         String accepted = "{\"job_id\":\"1.0\",\"outcome\":\"ACCEPTED\"}";
-        cluster.on("GET /v1/cluster", any -> FakeJobTracker.Response.ok("{\"feature_level\":10}"));
         cluster.on("POST /v1/jobs", any -> FakeJobTracker.Response.ok(accepted));
         cluster.on("POST /v1/jobs/batch", any -> FakeJobTracker.Response.ok("{\"results\":[" + accepted + "]}"));
     }

@@ -103,17 +103,11 @@ class TaskTrackerTest {
     }
 
     @Test
-    void concurrencyAndItsAliasSetThePollCapacity() throws InterruptedException {
+    void concurrencySetsThePollCapacity() throws InterruptedException {
         tracker = builder().concurrency(2).runner(job -> null).start();
         awaitCapacity(2);
         tracker.concurrency(3);
         awaitCapacity(3);
-        tracker.close();
-
-        tracker = builder().slots(5).runner(job -> null).start();
-        awaitCapacity(5);
-        tracker.slots(6);
-        awaitCapacity(6);
     }
 
     private void awaitCapacity(long capacity) throws InterruptedException {

@@ -1,7 +1,6 @@
 package io.github.raftsman;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -20,7 +19,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Tests feature levels, batches and failures of {@code emit} against a scripted JobTracker. */
+/** Tests batches and failures of {@code emit} against a scripted JobTracker. */
 @Timeout(60)
 class WorkflowTest {
     private final List<Map<String, Object>> emits = new CopyOnWriteArrayList<>();
@@ -44,7 +43,6 @@ class WorkflowTest {
                 .runner("k", runner)
                 .start();
         try {
-            assertFalse(jobTracker.await("poll").body.containsKey("labels"));
             return jobTracker.awaitResult();
         } finally {
             tracker.close();
@@ -52,22 +50,10 @@ class WorkflowTest {
     }
 
     @Test
-    void nothingIsSentUntilTheFeatureLevelIs9() throws InterruptedException {
-        jobTracker.on("GET /v1/cluster", any -> Response.error(403, "PERMISSION_DENIED", false));
-        jobTracker.on("POST /v1/clients", any -> Response.ok("{\"client_id\":\"1.0\",\"feature_level\":8}"));
+    void stepsAreEncoded() throws InterruptedException {
         jobTracker.on("POST /v1/jobs", any -> Response.ok("{\"job_id\":\"1.0\",\"outcome\":\"ACCEPTED\"}"));
         Job workflow = Job.workflow(Step.of("a"), Step.of("b", "k").shards(2).itemsFrom("a"));
         try (JobClient client = JobClient.connect(jobTracker.address())) {
-            assertThrows(ConflictException.class, () -> client.submit(workflow));
-            assertThrows(
-                    ConflictException.class,
-                    () -> client.submitAll(
-                            Arrays.asList(Job.of("a"), Job.of("a").broadcast())));
-            assertThrows(
-                    ConflictException.class,
-                    () -> client.job("1.0").update(Job.changes().label("gpu", "a100"), null));
-            assertFalse(jobTracker.requests.stream().anyMatch(request -> request.route.contains("/jobs")));
-            jobTracker.on("GET /v1/cluster", any -> Response.ok("{\"feature_level\":9}"));
             assertEquals("1.0", client.submit(workflow).jobId());
         }
         assertEquals(

@@ -1,7 +1,6 @@
 package io.github.raftsman.lts;
 
 import io.github.raftsman.AccessException;
-import io.github.raftsman.ConflictException;
 import io.github.raftsman.Job;
 import io.github.raftsman.JobClient;
 import io.github.raftsman.JobState;
@@ -50,8 +49,8 @@ final class Cancellation {
                 .onConflict(OnConflict.REPLACE);
         try {
             submitWithoutOccurrence(client, placeholder);
-        } catch (ConflictException | AccessException e) {
-            // The feature level is too low, or the token may not update jobs. This placeholder misses its start deadline.
+        } catch (AccessException e) {
+            // The token may not update jobs. This placeholder misses its start deadline.
             client.submit(placeholder.triggerTime(Instant.EPOCH));
         }
         return true;
@@ -64,7 +63,6 @@ final class Cancellation {
     private static void submitWithoutOccurrence(JobClient client, Job placeholder) {
         Instant end = Instant.now().plus(YEAR.multipliedBy(2));
         Duration interval = YEAR.multipliedBy(4);
-        // Counting runs requires feature level 18, which rules out the clusters whose update would start the schedule now.
         SubmittedJob job = client.submit(placeholder.repeat(interval, 1, end.minus(YEAR)).endTime(end).countRuns(true));
         // The expected revision protects a job that has replaced the placeholder in the meantime.
         client.call("POST", "/v1/jobs/" + job.jobId() + "/update",

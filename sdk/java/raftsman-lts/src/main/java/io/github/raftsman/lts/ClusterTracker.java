@@ -78,15 +78,6 @@ public final class ClusterTracker implements AutoCloseable {
         tracker.concurrency(concurrency);
     }
 
-    /**
-     * Alias of {@link #concurrency}, for compatibility.
-     *
-     * @hidden
-     */
-    public void slots(int slots) {
-        concurrency(slots);
-    }
-
     /** Blocks until the TaskTracker has stopped. */
     public void join() throws InterruptedException {
         tracker.join();

@@ -22,15 +22,6 @@ public final class JobContexts {
         return execution.params().containsKey(JobFields.PLACEHOLDER);
     }
 
-    /**
-     * Alias of {@link #isPlaceholder}, for compatibility.
-     *
-     * @hidden
-     */
-    public static boolean isNothing(io.github.raftsman.JobContext execution) {
-        return isPlaceholder(execution);
-    }
-
     public JobContext of(io.github.raftsman.JobContext execution) {
         Map<String, String> params = metadata.params(execution.jobId(), execution.params());
         JobExtInfo info = new JobExtInfo();

@@ -39,12 +39,7 @@ public final class NodeSettings {
     public String nodeGroup = "lts";
     public String dataPath = System.getProperty("user.home");
     public int workThreads = 64;
-    /**
-     * Backs {@link #requestTimeout()}. The field is public under this name for compatibility.
-     *
-     * @hidden
-     */
-    public Duration patience;
+    private Duration requestTimeout;
 
     public final Map<String, String> configs = new TreeMap<>();
     public final List<MasterChangeListener> masterListeners = new ArrayList<>();
@@ -52,11 +47,11 @@ public final class NodeSettings {
 
     /** Returns the request timeout, or null to use the SDK's default. */
     public Duration requestTimeout() {
-        return patience;
+        return requestTimeout;
     }
 
     public void requestTimeout(Duration requestTimeout) {
-        patience = requestTimeout;
+        this.requestTimeout = requestTimeout;
     }
 
     public Access access() {
@@ -77,15 +72,6 @@ public final class NodeSettings {
         if (!ignored.isEmpty()) {
             LOGGER.info("these LTS settings are ignored by Raftsman and can be removed: {}", ignored);
         }
-    }
-
-    /**
-     * Alias of {@link #logIgnoredSettings}, for compatibility.
-     *
-     * @hidden
-     */
-    public void sayWhatHasNoMeaning() {
-        logIgnoredSettings();
     }
 
     int retriesMax() {

@@ -5,7 +5,6 @@ import com.github.ltsopensource.core.logger.Logger;
 import com.github.ltsopensource.core.logger.LoggerFactory;
 import com.github.ltsopensource.jobclient.domain.Response;
 import com.github.ltsopensource.jobclient.domain.ResponseCode;
-import io.github.raftsman.ConflictException;
 import io.github.raftsman.JobClient;
 import io.github.raftsman.NotFoundException;
 import io.github.raftsman.OnConflict;
@@ -136,20 +135,12 @@ final class Submission {
         }
     }
 
-    /** Repeat jobs count runs as in LTS, unless the cluster's feature level is too low for that. */
+    /** Repeat jobs count runs as in LTS. */
     private List<SubmittedJob> sendCountingRuns(List<io.github.raftsman.Job> jobs, String requestId) {
         List<io.github.raftsman.Job> counting = jobs.stream()
                 .map(job -> "REPEAT".equals(job.params().get(JobFields.TYPE)) ? job.countRuns(true) : job)
                 .collect(Collectors.toList());
-        try {
-            return client.submitAll(counting, requestId);
-        } catch (ConflictException e) {
-            if (!e.reason().equals("NODE_BEHIND") || counting.equals(jobs)) {
-                throw e;
-            }
-            LOGGER.warn("skipped occurrences will use up repeatCount: {}", e.getMessage());
-            return client.submitAll(jobs, requestId);
-        }
+        return client.submitAll(counting, requestId);
     }
 
     private void fail(Job job, RaftsmanException cause) {

@@ -159,16 +159,6 @@ class SavedJobsTest {
         assertAccepted(expected.split(" "));
     }
 
-    @Test
-    void a_repeat_job_is_accepted_by_a_cluster_that_cannot_count_runs() {
-        server.createContext("/v1/cluster", exchange -> respond(exchange, 200, "{\"feature_level\":17}"));
-        Job repeat = job("free", "a");
-        repeat.setRepeatCount(3);
-        repeat.setRepeatInterval(1000L);
-        assertTrue(client.submitJob(repeat).isSuccess());
-        assertEquals("a", accepted.poll());
-    }
-
     /** Returns a job such as {@code a2}, which is version 2 of the task id {@code a}. */
     private static Job version(String name) {
         Job job = job("free", name.substring(0, 1));

@@ -28,6 +28,7 @@ final class GuessedProperties {
             new Guess(
                     "raftsman.tasktracker.concurrency, the number of jobs that run at a time",
                     "concurrency",
+                    "slots",
                     "threads",
                     "work-threads",
                     "workers",

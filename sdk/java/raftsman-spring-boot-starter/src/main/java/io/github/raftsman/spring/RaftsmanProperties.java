@@ -6,7 +6,6 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Map;
 import org.springframework.boot.context.properties.ConfigurationProperties;
-import org.springframework.boot.context.properties.bind.ConstructorBinding;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 
 /**
@@ -43,23 +42,8 @@ public record RaftsmanProperties(
      *     default: none
      * @param requestTimeout how long a request is retried before it fails; default: 30 s
      */
-    public record Client(String nodeGroup, Duration requestTimeout) {
-        /** Binds the properties. {@code patience} is an alias that applies if {@code request-timeout} is not set. */
-        @ConstructorBinding
-        Client(String nodeGroup, Duration requestTimeout, @DefaultValue("30s") Duration patience) {
-            this(nodeGroup, requestTimeout != null ? requestTimeout : patience);
-        }
-
-        /**
-         * Alias of {@link #requestTimeout}, for compatibility.
-         *
-         * @return the request timeout
-         * @hidden
-         */
-        public Duration patience() {
-            return requestTimeout;
-        }
-    }
+    public record Client(
+            String nodeGroup, @DefaultValue("30s") Duration requestTimeout) {}
 
     /**
      * Settings for executing jobs.
@@ -78,82 +62,18 @@ public record RaftsmanProperties(
      * @param labels the labels that the TaskTracker offers to jobs that require them; default: none
      */
     public record Tasktracker(
-            boolean enabled,
-            String nodeGroup,
+            @DefaultValue("true") boolean enabled,
+            @DefaultValue("default") String nodeGroup,
             String identity,
-            int concurrency,
+            @DefaultValue("4") int concurrency,
             Path resultsDir,
-            Duration drainTimeout,
-            LogLevel bizLogLevel,
+            @DefaultValue("25s") Duration drainTimeout,
+            @DefaultValue("debug") LogLevel bizLogLevel,
             Integer blockedMax,
             Map<String, String> labels) {
-        /** Binds the properties. {@code slots} is an alias that applies if {@code concurrency} is not set. */
-        @ConstructorBinding
-        Tasktracker(
-                @DefaultValue("true") boolean enabled,
-                @DefaultValue("default") String nodeGroup,
-                String identity,
-                Integer concurrency,
-                Path resultsDir,
-                @DefaultValue("25s") Duration drainTimeout,
-                @DefaultValue("debug") LogLevel bizLogLevel,
-                Integer blockedMax,
-                Map<String, String> labels,
-                @DefaultValue("4") int slots) {
-            this(
-                    enabled,
-                    nodeGroup,
-                    identity,
-                    concurrency != null ? concurrency : slots,
-                    resultsDir,
-                    drainTimeout,
-                    bizLogLevel,
-                    blockedMax,
-                    labels != null ? labels : Map.of());
-        }
-
-        /** Creates settings without labels. */
-        public Tasktracker(
-                boolean enabled,
-                String nodeGroup,
-                String identity,
-                int concurrency,
-                Path resultsDir,
-                Duration drainTimeout,
-                LogLevel bizLogLevel,
-                Integer blockedMax) {
-            this(
-                    enabled,
-                    nodeGroup,
-                    identity,
-                    concurrency,
-                    resultsDir,
-                    drainTimeout,
-                    bizLogLevel,
-                    blockedMax,
-                    Map.of());
-        }
-
-        /** Creates settings with the default {@code blockedMax}. */
-        public Tasktracker(
-                boolean enabled,
-                String nodeGroup,
-                String identity,
-                int concurrency,
-                Path resultsDir,
-                Duration drainTimeout,
-                LogLevel bizLogLevel) {
-            this(enabled, nodeGroup, identity, concurrency, resultsDir, drainTimeout, bizLogLevel, null);
-        }
-
-        /**
-         * Alias of {@link #concurrency}, for compatibility.
-         *
-         * @return the concurrency
-         * @hidden
-         */
-        public int slots() {
-            return concurrency;
+        /** Replaces missing labels with an empty map. */
+        public Tasktracker {
+            labels = labels != null ? labels : Map.of();
         }
     }
 

@@ -84,33 +84,15 @@ class AutoConfigurationTest {
     }
 
     @Test
-    void standardPropertyNamesAreBound() {
+    void propertyNamesAreBound() {
         assertBound(5, 16, "raftsman.client.request-timeout=5s", "raftsman.tasktracker.concurrency=16");
-    }
-
-    @Test
-    void aliasPropertyNamesAreBound() {
-        assertBound(7, 8, "raftsman.client.patience=7s", "raftsman.tasktracker.slots=8");
-    }
-
-    @Test
-    void standardPropertyNamesOverrideAliases() {
-        assertBound(
-                5,
-                16,
-                "raftsman.client.request-timeout=5s",
-                "raftsman.client.patience=7s",
-                "raftsman.tasktracker.concurrency=16",
-                "raftsman.tasktracker.slots=8");
     }
 
     private void assertBound(int timeoutSeconds, int concurrency, String... values) {
         application.withPropertyValues(values).run(context -> {
             RaftsmanProperties properties = context.getBean(RaftsmanProperties.class);
             assertThat(properties.client().requestTimeout()).hasSeconds(timeoutSeconds);
-            assertThat(properties.client().patience()).hasSeconds(timeoutSeconds);
             assertThat(properties.tasktracker().concurrency()).isEqualTo(concurrency);
-            assertThat(properties.tasktracker().slots()).isEqualTo(concurrency);
         });
     }
 

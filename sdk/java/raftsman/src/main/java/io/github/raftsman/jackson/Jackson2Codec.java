@@ -26,7 +26,7 @@ public final class Jackson2Codec implements JsonCodec {
     private volatile ObjectMapper fieldChecker;
 
     /**
-     * Creates a codec with the modules on the class path. It ignores unknown properties, so that an older worker can
+     * Creates a codec with the modules on the class path. It ignores unknown properties, so that a worker that lacks a field can
      * read the payloads of a newer submitter.
      */
     public Jackson2Codec() {

@@ -34,7 +34,7 @@ public final class Jackson3Codec implements JsonCodec {
     private volatile ObjectMapper fieldChecker;
 
     /**
-     * Creates a codec with the modules on the class path. It ignores unknown properties, so that an older worker can
+     * Creates a codec with the modules on the class path. It ignores unknown properties, so that a worker that lacks a field can
      * read the payloads of a newer submitter.
      */
     public Jackson3Codec() {
