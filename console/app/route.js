@@ -8,22 +8,13 @@ const relativeUrl = ({ pathname, search }) => pathname.slice(PREFIX.length) + se
 /** Returns the URL of a run's page. @param {string} id such as `42.0/3` */
 export const runUrl = (id) => `/jobs/${id.replace('/', '/runs/')}`
 
-/** Returns the browser's URL, after it rewrites the run link of an older release's alert: `/jobs/42.0?run=3`, also after a `#`. */
-function readLocation() {
-  const url = location.hash.startsWith('#/jobs/') ? location.hash.slice(1) : relativeUrl(location)
-  const [, job, run] = url.match(/^\/jobs\/(\d+\.\d+)\?run=(\d+)$/) ?? []
-  const view = job ? runUrl(`${job}/${run}`) : url
-  if (view !== relativeUrl(location)) history.replaceState(null, '', PREFIX + view)
-  return relativeUrl(location)
-}
-
 // The icon's URL is relative, and a browser resolves it again after each navigation, so it is made absolute.
 const icon = /** @type {HTMLLinkElement} */ (document.querySelector('link[rel=icon]'))
 icon.setAttribute('href', icon.href)
 
 /** The current path and query without the proxy prefix. The same URL opens this view on any JobTracker. */
-export const currentUrl = signal(readLocation())
-addEventListener('popstate', () => (currentUrl.value = readLocation()))
+export const currentUrl = signal(relativeUrl(location))
+addEventListener('popstate', () => (currentUrl.value = relativeUrl(location)))
 
 export const path = computed(() => currentUrl.value.split('?')[0])
 const query = computed(() => new URLSearchParams(currentUrl.value.split('?')[1] ?? ''))

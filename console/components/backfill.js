@@ -37,7 +37,7 @@ function Preview({ path, request }) {
   const load = async () => {
     if (!request.from_time || !request.to_time) return { summary: t('backfill.incomplete'), plan: {} }
     const response = await dryRun(path, request).catch(throwReworded)
-    return response && { summary: describe(response), plan: response.plan }
+    return { summary: describe(response), plan: response.plan }
   }
   return html`<${PlanPreview} input=${request} load=${load} />`
 }

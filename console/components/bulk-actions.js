@@ -13,14 +13,13 @@ import { Copy } from './code.js'
 import { Button } from './permissions.js'
 import { dryRun, mergePlans, Plan, PlanPreview } from './plan.js'
 import { BULK_STATE_KEY, bulkProgress, confirm, errorDetails, notify, perform, reasonField } from './notifications.js'
-import { checkInputSearched } from './job-search.js'
 import { confirmPause } from './pause-actions.js'
 import { JobTargets } from './bulk-targets.js'
 
 /** @typedef {import('./job-actions.js').ActionName} ActionName */
 /**
  * @typedef {{name: ActionName, reason: string, by?: string, end?: {time: string}, key: string, began: number, of: number, asked: number,
- *   batch?: number, refused: Record<string, string[]>, unselected?: number, repeats?: boolean, halted?: string,
+ *   refused: Record<string, string[]>, unselected?: number, repeats?: boolean, halted?: string,
  *   warned?: import('./plan.js').PlanData}} BulkState
  * The progress of a bulk action, as stored in sessionStorage. `of` is the number of targets, and `asked` the number already processed.
  * `key` and `asked` form each batch's idempotency key, so no batch is applied twice. `refused` lists the rejected IDs by reason,
@@ -30,8 +29,6 @@ import { JobTargets } from './bulk-targets.js'
 
 /** The most that one request may name. */
 const BATCH_SIZE = 1000
-/** An action that an older release has started keeps its batches, because they are part of its idempotency keys. */
-const OLDER_BATCH_SIZE = 250
 /** The maximum number of IDs shown for each rejection reason. */
 const SHOWN_IDS_MAX = 200
 
@@ -62,9 +59,7 @@ export async function selectMatching(filter, page) {
     if (subfield) nested[field] = { .../** @type {object | undefined} */ (nested[field]), [subfield]: value }
     else nested[field] = value
   }
-  const selection = await write(/** @type {'/v1/jobs/select'} */ (`/v1/jobs/select${queryString(page)}`), nested)
-  checkInputSearched(filter, selection)
-  return selection
+  return write(/** @type {'/v1/jobs/select'} */ (`/v1/jobs/select${queryString(page)}`), nested)
 }
 
 /** Orders job and run IDs as they were submitted. @param {string[]} unsorted */
@@ -83,7 +78,7 @@ async function selectTargets(name, filters, onProgress) {
   const found = new Set()
   /** @type {Map<string, Api<'RefusedAct'>>} */
   const refused = new Map()
-  let [pages, isTruncated] = [0, false]
+  let pages = 0
   for (const filter of filters) {
     let page_token = ''
     do {
@@ -92,11 +87,9 @@ async function selectTargets(name, filters, onProgress) {
       for (const id of page.ids ?? []) found.add(id)
       for (const rejection of page.refused ?? []) refused.set(rejection.id, rejection)
       page_token = page.next_page_token
-      // A JobTracker of an older release has no further pages.
-      isTruncated ||= page.more && !page_token
     } while (page_token)
   }
-  return { ids: pages > 1 ? inSubmitOrder([...found]) : [...found], refused: [...refused.values()], isTruncated }
+  return { ids: pages > 1 ? inSubmitOrder([...found]) : [...found], refused: [...refused.values()] }
 }
 
 /**
@@ -114,7 +107,6 @@ export async function startOnMatching(name, filters, { emptyText = t('bulk.none'
   )
   selecting = false
   if (!found) return
-  if (found.isTruncated) notify('warn', t('select.truncated', { count: number(found.ids.length) }))
   if (found.ids.length) await startBulkAction(name, found.ids, { ...options, refused: found.refused })
 }
 
@@ -198,7 +190,6 @@ async function startBulkAction(name, selected, { onStart, cause, refused = [] })
     began: Date.now(),
     of: ids.length,
     asked: 0,
-    batch: BATCH_SIZE,
     refused: withRejections(name, {}, refused),
     unselected: refused.length,
     repeats: name === 'trigger' || (name === 'retry' && queryParam('queue') === 'FINISHED'),
@@ -213,8 +204,7 @@ async function planBatches(name, targets, signal) {
   for (let from = 0; from < targets.length; from += BATCH_SIZE) {
     signal.throwIfAborted()
     const batch = targets.slice(from, from + BATCH_SIZE)
-    const response = await dryRun('/v1/jobs/act', { act: name.toUpperCase(), ids: batch })
-    if (!response) return undefined
+    const response = await dryRun('/v1/jobs/bulk', { act: name.toUpperCase(), ids: batch })
     // The dialog already lists the runs, so the plan of a retry adds only what differs from running each of them again.
     const items = response.plan?.items?.filter((item) => name !== 'retry' || item.effect !== 'RUN' || item.step)
     plan = mergePlans(plan, { ...response.plan, items })
@@ -228,11 +218,11 @@ async function sendBatches() {
   if (running) return
   running = true
   for (let current = state.value; current && !current.halted && current.asked < current.of; current = state.value) {
-    const { name, reason, by, end, key, asked: processed, batch: size = OLDER_BATCH_SIZE } = current
-    const batch = ids.slice(processed, processed + size)
+    const { name, reason, by, end, key, asked: processed } = current
+    const batch = ids.slice(processed, processed + BATCH_SIZE)
     try {
       const response = await write(
-        '/v1/jobs/act',
+        '/v1/jobs/bulk',
         { act: name.toUpperCase(), ids: batch, reason, by, end },
         'POST',
         `${key}-${processed}`,

@@ -46,7 +46,7 @@ export function Checkpoints({ runId, isActive }) {
     [runId, isActive],
     isActive ? REFRESH_MS : 0,
   )
-  // A JobTracker of an older release has no checkpoints, and the page reports a run that has expired.
+  // The page itself reports a run that has expired.
   if (!data) return html`<${LoadError} error=${error?.status !== 404 && error} />`
   /** @type {import('./common.js').Column<CheckpointRow>[]} */
   const checkpointColumns = [

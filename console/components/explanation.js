@@ -14,7 +14,7 @@ const REFRESH_MS = 3000
 
 /**
  * Returns the server's explanation, or nothing if it has no causes. A failed read is not reported, because the page already says when
- * the cluster is unavailable, and a JobTracker of an older release has no explanations.
+ * the cluster is unavailable.
  * @param {string | undefined} id the ID of a run, or of a job for its newest run; without one, nothing is read
  * @param {{state: string, isActive: boolean, step?: string}} subject the explanation is read again when `state` changes
  */

@@ -17,7 +17,6 @@ import {
   parseLimits,
 } from './gate.js'
 import { confirm, notify, perform } from './notifications.js'
-import { writeIf } from './plan.js'
 
 /** @typedef {import('./notifications.js').Field} Field */
 
@@ -151,7 +150,7 @@ export async function releaseKey({ node_group, name }, key, run_ids) {
     return
   perform(
     t('gate.release'),
-    () => writeIf(`${gatePath(node_group, name)}/release`, { key }, { halted_by_run_id: run_ids?.[0] }),
+    () => write(`${gatePath(node_group, name)}/release`, { key, halted_by_run_id: run_ids?.[0] }),
     ({ changed }) => ({
       tone: changed ? 'good' : 'warn',
       text: t(changed ? 'gate.released' : 'gate.not.halted', values),

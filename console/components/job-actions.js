@@ -83,7 +83,7 @@ async function confirmTrigger({ id, label: name, inRow }) {
   const action = t('job.action.trigger')
   const load = () => dryRun(`${path}/trigger`)
   // The dry run comes first, because it is retried during an outage.
-  const inspect = async () => ({ plan: (await load())?.plan, job: (await read(path, { payload_bytes_max: 0 })).job })
+  const inspect = async () => ({ plan: (await load()).plan, job: (await read(path, { payload_bytes_max: 0 })).job })
   const found = await perform(`${action} ${name}`, inspect, () => null)
   if (!found) return false
   const { plan, job } = found

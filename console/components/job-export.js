@@ -3,7 +3,6 @@ import { ApiError, jobPath, readText } from '../app/api.js'
 import { number } from '../app/format.js'
 import { rawField } from '../app/raw-json.js'
 import { t } from '../app/i18n.js'
-import { checkInputSearched } from './job-search.js'
 import { notify } from './notifications.js'
 import { saveFile } from './save-file.js'
 
@@ -32,7 +31,6 @@ export async function download(filter, progress, keep) {
     const text = await readText('/v1/jobs', { ...filter, page_size: PAGE_SIZE, page_token: token })
     /** @type {Api<'ListJobsResponse'>} */
     const page = JSON.parse(text)
-    checkInputSearched(filter, page)
     const rows = objects(rawField(text, ['jobs']) ?? '').filter((_, at) => keep?.(page.jobs[at]) ?? true)
     const lines = await withPayloads(rows.slice(0, ROWS_MAX - listed), (done) => progress(listed + done))
     parts.push(new Blob(lines.map((line) => `${line}\n`)))

@@ -1,18 +1,12 @@
 // Reads a job list whose matches can be rare. Each request scans a bounded number of jobs, so a page can be short or empty although more
 // matches follow.
 import { read } from '../app/api.js'
-import { t } from '../app/i18n.js'
 
 /** @typedef {(row: Api<'StoredJob'>) => boolean} RowFilter a condition that the API cannot express */
 
 const PAGE_SIZE_MAX = 1000
 /** One load makes at most this many requests. The user can then continue with the next page. */
 const REQUESTS_MAX = 50
-
-/** A JobTracker of an older release would list every job. @param {import('../app/api.js').Query} query @param {{input_searched?: boolean}} response */
-export function checkInputSearched(query, response) {
-  if (query.input_contains && !response.input_searched) throw new Error(t('search.input.unsupported'))
-}
 
 /**
  * Returns one page of rows. A search by input, or with `keep`, continues until the page is full.
@@ -29,7 +23,6 @@ export async function searchJobs(query, keep, signal) {
     // The pages grow while `keep` drops their rows, so that a rare match needs few requests.
     const page_size = keep ? Math.min(PAGE_SIZE_MAX, query.page_size * 2 ** requests) : query.page_size - jobs.length
     const page = await read('/v1/jobs', { ...query, page_size, page_token }, signal)
-    checkInputSearched(query, page)
     jobs.push(...(keep ? page.jobs.filter(keep) : page.jobs))
     page_token = page.next_page_token
   } while (page_token && jobs.length < query.page_size && ++requests < REQUESTS_MAX)

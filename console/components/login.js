@@ -14,7 +14,7 @@ const OPTIONS_TIMEOUT_MS = 15_000
 /** @param {string} path @param {string} [body] */
 const send = (path, body) => fetch(PREFIX + path, { method: 'POST', body })
 
-/** An older JobTracker has no such route, and a proxy whose own session has ended may block it. @returns {Promise<LoginOptions>} */
+/** A proxy whose own session has ended may block the request. @returns {Promise<LoginOptions>} */
 const loadOptions = () =>
   fetch(`${PREFIX}/sso/options`, { signal: AbortSignal.timeout(OPTIONS_TIMEOUT_MS) })
     .then((response) => response.json())

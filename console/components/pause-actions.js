@@ -1,5 +1,5 @@
 // The dialogs that pause and resume node groups and silence all alarms, and the fields for the end of any pause.
-import { clockOffset, encodeSegment, read, write } from '../app/api.js'
+import { clockOffset, encodeSegment, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { clockChangeNote, dateTime, parseLocal, toLocalInput, zoneLabel } from '../app/format.js'
 import { parseAmount } from '../app/units.js'
@@ -13,23 +13,12 @@ import { pauseEndText } from './wait-reason.js'
 /** @typedef {{by: string, reason: string, end?: {time: string}}} PauseRequest */
 /** @typedef {'never' | 'after' | 'at'} EndKind */
 
-/** The feature level of ends, of the pause of all groups, of the silence of all alarms and of `close_failures`. */
-const V0_1_3 = 19
 const DEFAULT_DURATION = '2h'
 /** An extension proposes this much more time. */
 const EXTENSION_MS = 3_600_000
 const ALL_ALARMS = /** @type {const} */ (`/v1/alarms/${encodeSegment('all')}`)
 
 const clusterTime = () => Date.now() + clockOffset.peek()
-
-/** Throws unless the cluster has finished its upgrade, because an older JobTracker ignores fields that it does not know. @param {string} feature */
-export async function requireNewestLevel(feature) {
-  const { feature_level = 0 } = await read('/v1/pauses', { jobs_max: 1 }).catch((error) => {
-    if (error.status === 404 || error.status === 501) return { feature_level: 0 }
-    throw error
-  })
-  if (feature_level < V0_1_3) throw new Error(t('level.too.low', { feature }))
-}
 
 /** Returns the end in milliseconds, NaN if the input is invalid, or nothing for a pause without an end. @param {Values} values */
 function endOf({ ends, after, at }) {
@@ -96,7 +85,6 @@ export async function confirmPause(dialog, { kinds = ['never', 'after', 'at'], c
     if (end !== undefined) {
       if (Number.isNaN(new Date(end).getTime())) throw new Error(t('pause.end.invalid'))
       if (end <= clusterTime()) throw new Error(t('pause.end.past'))
-      await requireNewestLevel(t('level.feature.ends'))
       request.end = { time: new Date(end).toISOString() }
     }
     await dialog.save?.(request, values)
@@ -161,7 +149,6 @@ export const pauseAllGroups = (current, isSilenced) =>
           ? []
           : [{ name: 'silence', type: 'checkbox', label: t('pause.all.silence'), checked: isSilenced }],
       save: async (request, { silence }) => {
-        if (!request.end) await requireNewestLevel(t('level.feature.all'))
         reportPause(t('pause.all.paused'), await write('/v1/pauses/all', request))
         if (silence) await sendSilence(request)
       },

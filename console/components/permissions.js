@@ -7,10 +7,10 @@ import { notify } from './notifications.js'
 
 /** @typedef {'SUBMIT' | 'OPERATE' | 'ADMINISTER'} Permission */
 
-/** Older JobTrackers report only one role. @param {{role?: string, roles?: string[]} | null} holder a token or the caller */
-export const rolesOf = (holder) => holder?.roles ?? [holder?.role ?? '']
+/** @param {{roles?: string[]} | null} holder a token or the caller */
+export const rolesOf = (holder) => holder?.roles ?? []
 
-/** @param {{role?: string, roles?: string[]} | null} holder */
+/** @param {{roles?: string[]} | null} holder */
 export const roleNames = (holder) => rolesOf(holder).join(', ').toLowerCase()
 
 /** Returns why the user lacks a permission, or an empty string if the user has it. @param {Permission} permission */

@@ -1,6 +1,6 @@
 // The server's plan for a request, and the warnings of a response.
 import { useLayoutEffect, useState } from 'preact/hooks'
-import { ApiError, newIdempotencyKey, write } from '../app/api.js'
+import { write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { dateTime, number } from '../app/format.js'
@@ -23,26 +23,18 @@ const DEBOUNCE_MS = 200
 const dryRuns = new Map()
 
 /**
- * Asks what a request would do, without an idempotency key. Returns nothing if the JobTracker is too old to plan it.
- *
- * This is safe at any feature level. Unlike gRPC, the HTTP API of every release rejects an unknown field, and a JobTracker that knows
- * `dry_run` makes the plan itself instead of forwarding the request.
+ * Asks what a request would do, without an idempotency key.
  * @template {ApiPath<'POST'>} Path
  * @param {Path} path @param {object} [body]
- * @returns {Promise<ApiResponse<Path, 'POST'> | undefined>}
+ * @returns {Promise<ApiResponse<Path, 'POST'>>}
  */
 export async function dryRun(path, body) {
   // The body of a submit is the job itself.
   const [url, request] = path === '/v1/jobs' ? [`${path}?dry_run=true`, body] : [path, { ...body, dry_run: true }]
   dryRuns.delete(path)
-  try {
-    const response = await write(/** @type {Path} */ (url), request, 'POST', '')
-    dryRuns.set(path, response)
-    return response
-  } catch (error) {
-    if (error instanceof ApiError && error.violations.some(({ field }) => field === 'dry_run')) return undefined
-    throw error
-  }
+  const response = await write(/** @type {Path} */ (url), request, 'POST', '')
+  dryRuns.set(path, response)
+  return response
 }
 
 /**
@@ -56,39 +48,19 @@ export async function writePlanned(path, body) {
   dryRuns.delete(path)
   // A dry run that starts nothing has no warnings, but the request could start a run by now.
   if (trial && !trial.run_id) return trial
-  if (!trial) return write(path, body)
-  return writeIf(
-    path,
-    body,
-    { planned_run_id: trial.run_id },
-    `if-safe:${trial.run_id}:${newIdempotencyKey().slice(0, 16)}`,
-  )
+  return write(path, { ...body, planned_run_id: trial?.run_id })
 }
 
 /**
- * Sends a request with a precondition. A cluster below feature level 18 rejects its field, and gets the request without it.
- * @template {ApiPath<'POST'>} Path
- * @param {Path} path @param {object} body @param {object} condition @param {string} [olderKey] how such a cluster learns the condition
- */
-export const writeIf = (path, body, condition, olderKey) =>
-  write(path, { ...body, ...condition }).catch((error) => {
-    const isOlder =
-      error instanceof ApiError &&
-      (error.reason === 'NODE_BEHIND' || error.violations.some(({ field }) => field in condition))
-    if (!isOlder) throw error
-    return write(path, body, 'POST', olderKey)
-  })
-
-/**
- * Returns whether a request may be sent. It asks the user if the plan has a warning, repeats or drops work, or is unavailable, or if the
- * dialog has a `text`. A failed dry run is reported.
- * @param {string} label @param {() => Promise<{plan?: PlanData} | undefined>} load
+ * Returns whether a request may be sent. It asks the user if the plan has a warning, repeats or drops work, or if the dialog
+ * has a `text`. A failed dry run is reported.
+ * @param {string} label @param {() => Promise<{plan?: PlanData}>} load
  * @param {import('./notifications.js').Dialog} dialog
  */
 export async function confirmPlan(label, load, dialog) {
   const response = await perform(label, load, () => null)
   if (response === false) return false
-  const plan = response?.plan
+  const { plan } = response
   const body = html`<${CheckedPlan} plan=${plan} load=${load} />`
   return (isExpected(plan) && !dialog.text) || Boolean(await confirm({ ...dialog, body }))
 }
@@ -191,8 +163,7 @@ const groupsOf = (entries, field) =>
   [...new Set(entries.map((entry) => entry[field]))].map((value) => entries.filter((entry) => entry[field] === value))
 
 /** The warnings of a plan by their code, and its work by effect. @param {{plan?: PlanData}} props */
-export function Plan({ plan }) {
-  if (!plan) return html`<p class="banner warn">${t('plan.unavailable')}</p>`
+export function Plan({ plan = {} }) {
   const { items, warnings, omitted } = mergePlans({}, plan)
   if (!items.length && !warnings.length && !omitted) return null
   items.sort((a, b) => EFFECTS.indexOf(a.effect) - EFFECTS.indexOf(b.effect))

@@ -22,7 +22,7 @@ export async function confirmRetry(runId, dialog, { request = {}, inDoubt = [] }
   /** @returns {Promise<{plan?: import('./plan.js').PlanData, steps: string[]}>} */
   const tryRequest = async () => {
     try {
-      return { plan: (await dryRun(path, request))?.plan, steps: inDoubt }
+      return { plan: (await dryRun(path, request)).plan, steps: inDoubt }
     } catch (error) {
       const steps = error instanceof ApiError && error.reason === 'WORKFLOW_REJECTED' ? await stepNames(runId) : []
       if (!steps.length) throw error

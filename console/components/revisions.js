@@ -61,7 +61,7 @@ async function rollBack(job, revision) {
   const confirmed = await confirm({
     title: t('rollback.title', { name: jobName(job), number: revision }),
     text,
-    body: html`<${PlanPreview} load=${async () => (await dryRun(path, body))?.update} />`,
+    body: html`<${PlanPreview} load=${async () => (await dryRun(path, body)).update} />`,
     fields: [{ ...reasonField(), lengthMax: 200 }],
     action,
   })

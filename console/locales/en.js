@@ -306,7 +306,6 @@ export default {
   'search.jobs.hint': 'Task ID, description, owner, tag',
   'search.input': 'Command or argument',
   'search.input.for': 'Find {text} in commands and arguments',
-  'search.input.unsupported': 'The leader is too old to search commands and arguments. Upgrade the cluster.',
   'owner': 'Owner',
   'tag': 'Tag',
   'tags': 'Tags',
@@ -643,7 +642,6 @@ export default {
 
   // Job actions: buttons, confirmations and outcomes
   'plan.loading': 'Loading the plan…',
-  'plan.unavailable': 'This JobTracker is too old to show a plan. Check yourself whether the action would repeat or drop work.',
   'plan.changed': 'The plan has a new warning. Read it before you confirm again.',
   'plan.warning': 'Warning',
   'plan.effect.REPEAT': 'Runs again although it succeeded',
@@ -1114,10 +1112,6 @@ export default {
   'silence.all.silenced': 'All alarms are silenced',
   'unsilence.all.title': 'End the silence of all alarms?',
   'unsilence.all.done': 'The silence of all alarms has ended.',
-  'level.too.low': 'The cluster does not support {feature} yet. Upgrade all JobTrackers, and then finish the upgrade on the Cluster page.',
-  'level.feature.ends': 'ends of pauses',
-  'level.feature.all': 'pausing all groups',
-  'level.feature.close': 'closing failures after a success',
   'group.delete': 'Delete node group',
   'group.delete.title': 'Delete {name}?',
   'group.delete.text': 'A node group can be deleted only if it has no active jobs, retained runs or TaskTrackers.',

@@ -308,7 +308,6 @@ export default {
   'search.jobs.hint': '任务 ID、描述、负责人、标签',
   'search.input': '命令或参数',
   'search.input.for': '在命令和参数中查找 {text}',
-  'search.input.unsupported': '主节点版本过旧，无法搜索命令和参数，请升级集群。',
   'owner': '负责人',
   'tag': '标签',
   'tags': '标签',
@@ -645,7 +644,6 @@ export default {
 
   // Job actions: buttons, confirmations and outcomes
   'plan.loading': '正在获取执行计划…',
-  'plan.unavailable': '此 JobTracker 版本较旧，无法显示执行计划。请自行确认此操作是否会重复或丢弃工作。',
   'plan.changed': '执行计划有新的警告，请阅读后再次确认。',
   'plan.warning': '警告',
   'plan.effect.REPEAT': '已成功，仍将再次执行',
@@ -1116,10 +1114,6 @@ export default {
   'silence.all.silenced': '全部告警已静默',
   'unsilence.all.title': '解除全部告警的静默？',
   'unsilence.all.done': '已解除全部告警的静默。',
-  'level.too.low': '集群尚不支持{feature}。请先升级全部 JobTracker，再在“集群”页面完成升级。',
-  'level.feature.ends': '为暂停设置结束时间',
-  'level.feature.all': '暂停全部节点组',
-  'level.feature.close': '成功后自动关闭失败',
   'group.delete': '删除节点组',
   'group.delete.title': '删除 {name}？',
   'group.delete.text': '仅当节点组中没有未结束的任务、保留的运行记录和 TaskTracker 时才能删除。',

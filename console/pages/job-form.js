@@ -10,7 +10,6 @@ import { enumLabel, errorText, t } from '../app/i18n.js'
 import { Heading, LoadError } from '../components/common.js'
 import { Code } from '../components/code.js'
 import { commandErrors } from '../components/command-draft.js'
-import { requireNewestLevel } from '../components/pause-actions.js'
 import { Button } from '../components/permissions.js'
 import {
   changesOf,
@@ -166,9 +165,6 @@ function Form({ view }) {
       if (!error.retryable) change(latest.current)
       throw error
     }
-    const checkLevel = () => requireNewestLevel(t('level.feature.close'))
-    if (job.close_failures === 'ON_SUCCESS' && (await perform(t('save'), checkLevel, () => null)) === false)
-      return setBusy(false)
     /** @param {string} action @param {'/v1/jobs' | '/v1/jobs/{}/update'} path @param {object} body */
     const confirmChange = (action, path, body) =>
       confirmPlan(action, () => dryRun(path, body).catch(onRejected), {

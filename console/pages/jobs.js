@@ -482,8 +482,7 @@ function ErrorGroups({ rows, selected, onSelect }) {
   const groups = new Map()
   for (const row of rows) {
     const { failure_group, outcome_unknown, run_id, end_time } = row.run
-    // A JobTracker of an older release names no group, so each of its runs gets a row.
-    const key = `${failure_group || run_id} ${Boolean(outcome_unknown)}`
+    const key = `${failure_group} ${Boolean(outcome_unknown)}`
     const group = groups.get(key) ?? { key, error: errorOf(row), newest: row, runs: [], first: '' }
     group.runs.push(run_id)
     group.first = end_time

@@ -26,7 +26,7 @@ test('an act on many goes on though the leader dies and the page is loaded again
   const { page, click, agree, sees } = reader
   try {
     let steps = 0
-    const killed = new Promise((resume) => page.route('**/v1/jobs/act', (route) => {
+    const killed = new Promise((resume) => page.route('**/v1/jobs/bulk', (route) => {
       if (!route.request().postDataJSON().dry_run && ++steps === 5) resume(first.process.stop('SIGKILL'))
       return route.continue()
     }))

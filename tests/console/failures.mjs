@@ -86,7 +86,7 @@ for (const [locale, viewport] of [['en', { width: 1360, height: 900 }], ['zh-CN'
     await page.screenshot({ path: join(SHOTS, `causes ${locale}.png`) })
     assert.deepEqual(await faultsOf(page), [])
     const failure = page.locator('.failure')
-    for (const open of [() => click(page.locator('.examples a', { hasText: 'ada@' })), () => page.goto(`/jobs/${ids[0]}?run=0`)]) {
+    for (const open of [() => click(page.locator('.examples a', { hasText: 'ada@' })), () => page.goto(`/jobs/${ids[0]}/runs/0`)]) {
       await open()
       await page.getByRole('heading', { name: 'mail.send', level: 1 }).waitFor()
       assert.equal(await failure.locator('pre').innerText(), `${TRACEBACK.replace(/\x1b(\[\d+m|\].*\x07)/g, '')} of ada`)
@@ -172,7 +172,7 @@ visit('a search by argument continues through short and empty pages', cluster, a
   await page.route(/\/v1\/jobs\?.*input_contains/, async (route) => {
     const url = new URL(route.request().url())
     const token = url.searchParams.get('page_token')
-    if (!token) return route.fulfill({ json: { jobs: [], next_page_token: 'start', input_searched: true } })
+    if (!token) return route.fulfill({ json: { jobs: [], next_page_token: 'start' } })
     if (token === 'start') url.searchParams.delete('page_token')
     url.searchParams.set('page_size', 1)
     await route.fulfill({ response: await route.fetch({ url: String(url) }) })
@@ -183,10 +183,6 @@ visit('a search by argument continues through short and empty pages', cluster, a
   await click('Find 77123 in commands and arguments')
   await sees('77123', page.locator('tbody'))
   assert.deepEqual(await namesOf(page), [jobs[0].task, jobs[2].task].sort())
-
-  await page.route(/\/v1\/jobs\?.*input_contains/, (route) => route.fulfill({ json: { jobs: [] } }))
-  await page.reload()
-  await sees('too old to search')
 })
 
 visit('the state filters agree with the labels, also for a selection', cluster, async ({ page, click, agree, sees }, { call }) => {

@@ -96,21 +96,10 @@ visit('a group, a job and all alarms get an end and a reason, and are resumed on
   await pausesOf(page).waitFor({ state: 'detached' })
 })
 
-visit('an end and close_failures are refused until the upgrade is finished', cluster, async ({ page, click, agree, sees }, { call }) => {
-  await amend(page, '**/v1/pauses?*', (json) => ({ ...json, feature_level: 18 }))
-  await page.goto('/groups')
-  await click('Pause default')
-  await fill(page, { Ends: 'After a duration' })
-  await agree('Pause')
-  await sees('does not support ends of pauses yet', page.getByRole('dialog'))
-  assert.equal((await call('GET', '/v1/groups?node_group=default')).node_groups[0].paused, undefined)
-
+visit('the form sets close_failures', cluster, async ({ page, click, sees }, { call }) => {
   const { id } = await submit(call, 'sync', DISTANT)
   await page.goto(`/jobs/new?edit=${id}`)
   await page.getByLabel('A success closes earlier failures').check()
-  await click('Save')
-  await sees('does not support closing failures')
-  await page.unroute('**/v1/pauses?*')
   await click('Save')
   await sees('A success closes earlier failures', page.getByRole('region', { name: 'Settings' }))
   assert.equal((await jobOf(call, id)).spec.close_failures, 'ON_SUCCESS')
@@ -223,11 +212,11 @@ visit('an interrupted trigger warns that starting anew runs jobs again', cluster
   await page.goto(`/jobs?task=${task}`)
   await page.getByLabel('Select all on this page').check()
   await click('Run now', page.getByRole('region', { name: 'Bulk actions' }))
-  await page.route('**/v1/jobs/act', (route) =>
+  await page.route('**/v1/jobs/bulk', (route) =>
     route.request().postDataJSON().dry_run ? route.continue() : route.fulfill({ status: 403, json: { error: { message: 'refused' } } }))
   await agree('Run now')
   await sees('Starting this action anew would run')
-  await page.unroute('**/v1/jobs/act')
+  await page.unroute('**/v1/jobs/bulk')
   await click('Continue')
   await sees('1 of 1 done')
 })

@@ -128,20 +128,19 @@ scenario('an edit, a rollback and a replacement warn of a started run before the
   await call('POST', `/v1/jobs/${id}/cancel`, {})
 })
 
-scenario('a JobTracker without plans makes the console ask, and a warning is translated and stays text', async ({ page, click, agree, sees }, call) => {
-  const { add, entries } = newLedger('unplanned')
-  const { id } = await submit(call, 'unplanned', { payload: add('pay') })
+scenario('a warning is translated and stays text', async ({ page, click, agree, sees }, call) => {
+  const { add, entries } = newLedger('warned')
+  const { id } = await submit(call, 'warned', { payload: add('pay') })
   await idle(call, id, 1)
-  const error = { message: 'dry_run: is unknown', details: [{ field_violations: [{ field: 'dry_run', description: 'is unknown' }] }] }
   await page.route('**/trigger', async (route) => {
-    if (route.request().postDataJSON().dry_run) return route.fulfill({ status: 400, json: { error } })
+    if (route.request().postDataJSON().dry_run) return route.continue()
     const json = await (await route.fetch()).json()
     json.plan.warnings.push({ code: 'OF_A_LATER_RELEASE', message: '<i>{name}</i>' })
     await route.fulfill({ json })
   })
   await page.goto(`/jobs/${id}`)
   await click('立即执行')
-  await sees('无法显示执行计划', page.getByRole('dialog'))
+  await sees('REPEATS_SUCCESS', page.getByRole('dialog'))
   await idle(call, id, 1)
   await agree('立即执行')
   for (const text of ['已成功的工作将再次执行', 'REPEATS_SUCCESS', 'OF_A_LATER_RELEASE', '<i>{name}</i>']) await sees(text, page.locator('.toasts'))

@@ -47,17 +47,14 @@ for (const [locale, viewport] of [['en', DESKTOP], ['en', PHONE], ['zh-CN', DESK
     await sees('America/New_York', page.locator('.bar'))
   }, { locale, viewport, timezoneId: 'America/New_York' })
 
-visit('old links open the run, and its page follows a retry', cluster, async ({ page, click, sees }, { call }) => {
+visit('a run’s page follows a retry', cluster, async ({ page, click, sees }, { call }) => {
   const fixed = scratchFile('ledger', '')
   const { id } = await submit(call, 'post', { payload: `test -s '${fixed}' || { echo the ledger is locked >&2; exit 2; }; echo posted` })
   await ended(call, `${id}/0`)
   await page.goto(`/jobs/${id}?open=${id}/0`)
   await click('Open the run’s page')
-  for (const old of [`/jobs/${id}?run=0`, `/#/jobs/${id}?run=0`]) {
-    await page.goto(old)
-    await sees('the ledger is locked', page.locator('.error-line'))
-    assert.equal(page.url().replace(/.*\/\/[^/]+/, ''), `/jobs/${id}/runs/0`)
-  }
+  await sees('the ledger is locked', page.locator('.error-line'))
+  assert.equal(page.url().replace(/.*\/\/[^/]+/, ''), `/jobs/${id}/runs/0`)
   await until('the advised retry is offered', async () => (await actionsOf(page)).join() === 'Retry,Dismiss')
   scratchFile('ledger', 'open')
   await click('Retry')

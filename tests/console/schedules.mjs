@@ -63,10 +63,6 @@ scenario('a failing job says so, and its alarm and notification link open the ru
   await click(`Run ${run}`, rowOf(page, task))
   await showsRun()
   assert.deepEqual(await page.locator('.heading .state').allInnerTexts(), ['Failed'])
-  for (const start of ['/#', '']) {
-    await page.goto(`${start}/jobs/${id}?run=${run.split('/')[1]}`)
-    await showsRun()
-  }
 })
 
 scenario('a schedule shows its run in progress, and why that run waits', async ({ page, click, sees }, call) => {
