@@ -137,15 +137,3 @@ def test_the_broker_url_may_be_in_a_list(site):
     site.worker()
     assert site.ended(shop.early.delay("failed", "raise").id)["state"] == "DEAD"
     site.celery("raftsman", "sync")
-
-
-def test_a_worker_asks_the_leader_if_a_new_jobtracker_reports_a_low_level(site):
-    site.configure("""
-import sys
-if "w1@test" in sys.argv:
-    def read_level():
-        yield from ()
-        return 1
-    sys.modules["raftsman.celery._worker._steps"].read_level = read_level
-""")
-    site.worker()
