@@ -24,7 +24,6 @@ pub use raftsman_calendar as calendar;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub use raftsman_cli as cli;
-mod compat;
 #[cfg(feature = "sdk")]
 #[doc(hidden)]
 pub use raftsman_connection as connection;
@@ -68,8 +67,6 @@ pub use raftsman_storage as storage;
 pub use bytes::Bytes;
 #[cfg(feature = "sdk")]
 pub use client::{ClientError, JobClient, JobHandle, Retry};
-#[doc(hidden)]
-pub use compat::*;
 // The SDK's signatures use these types of hidden modules, so they are documented here.
 #[cfg(feature = "sdk")]
 #[doc(inline)]

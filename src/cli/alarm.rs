@@ -3,9 +3,8 @@
 mod set_target;
 
 use clap::Subcommand;
-use raftsman_client::{ClientError, JobClient};
+use raftsman_client::ClientError;
 use raftsman_domain::Millis;
-use raftsman_domain::level::V0_1_3;
 use raftsman_protocol::pb::alarm_service_client::AlarmServiceClient;
 use raftsman_protocol::{duration, pb};
 
@@ -46,7 +45,7 @@ enum Subcommands {
     #[command(verbatim_doc_comment)]
     Targets {
         /// Query the JobTracker at --addr instead of the leader
-        #[arg(long = "local", alias = "here")]
+        #[arg(long = "local")]
         here: bool,
     },
     /// Create a notification target, or replace its settings
@@ -128,7 +127,7 @@ struct List {
     #[arg(long, value_name = "RULE")]
     rule: Option<String>,
     /// Query the JobTracker at --addr instead of the leader
-    #[arg(long = "local", alias = "here")]
+    #[arg(long = "local")]
     here: bool,
 }
 
@@ -241,11 +240,8 @@ impl List {
 
 impl AlarmSelector {
     /// Returns the rule for a request, where `all` stands for every rule.
-    async fn rule(&self, client: &JobClient) -> Result<String, Failure> {
-        if self.all {
-            client.require_feature_level(V0_1_3, "the silence of all alarms").await?;
-        }
-        Ok(self.rule.clone().unwrap_or_else(|| "all".to_owned()))
+    fn rule(&self) -> String {
+        self.rule.clone().unwrap_or_else(|| "all".to_owned())
     }
 
     async fn silence(
@@ -257,7 +253,7 @@ impl AlarmSelector {
     ) -> CommandResult {
         let client = global.connect.client().await?;
         let request = pb::SilenceAlarmRequest {
-            rule: self.rule(&client).await?,
+            rule: self.rule(),
             subject: self.subject.unwrap_or_default(),
             span: Some(duration(span)),
             by: author(by),
@@ -285,7 +281,7 @@ impl AlarmSelector {
     async fn unsilence(self, global: &GlobalOptions, by: Option<String>) -> CommandResult {
         let client = global.connect.client().await?;
         let request = pb::UnsilenceAlarmRequest {
-            rule: self.rule(&client).await?,
+            rule: self.rule(),
             subject: self.subject.unwrap_or_default(),
             by: author(by),
             idempotency: new_idempotency(),
@@ -405,8 +401,7 @@ fn target(target: &pb::AlarmTarget) -> Row<JsonObject> {
             target.sent.to_string(),
             target.failed.to_string(),
             target.error.clone(),
-            // A JobTracker of an earlier release reports only the transport.
-            if target.format() == pb::TargetFormat::Unspecified { target.kind.clone() } else { format },
+            format,
             route_cell(target),
             if target.recipients.is_empty() { target.host.clone() } else { target.recipients.join(",") },
             if target.configured { "configuration" } else { "stored" }.to_owned(),

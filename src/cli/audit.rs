@@ -43,7 +43,7 @@ struct List {
     #[arg(long, value_name = "TOKEN")]
     by: Option<String>,
     /// Only this action, named like its command (such as "job cancel") or by one word of that name
-    #[arg(long = "action", alias = "what", value_name = "ACTION")]
+    #[arg(long = "action", value_name = "ACTION")]
     what: Option<String>,
     /// Only actions on this node group or its contents
     #[arg(short = 'g', long, value_name = "GROUP")]

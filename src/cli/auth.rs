@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use raftsman_client::{ClientError, JobClient};
-use raftsman_domain::{Millis, Role, TokenId, level};
+use raftsman_domain::{Millis, Role, TokenId};
 use raftsman_jobtracker::ADMIN_TOKEN_FILE;
 use raftsman_protocol::pb::access_service_client::AccessServiceClient;
 use raftsman_protocol::{duration, pb};
@@ -150,7 +150,7 @@ impl AuthCommand {
                         "{name:?} is matched literally, not as a pattern or a list; repeat the flag for each name"
                     ));
                 }
-                let mut request = pb::CreateTokenRequest {
+                let request = pb::CreateTokenRequest {
                     name,
                     role: pb::Role::Unspecified.into(),
                     roles: roles.into_iter().map(|role| pb::Role::from(role).into()).collect(),
@@ -160,12 +160,6 @@ impl AuthCommand {
                     idempotency: new_idempotency(),
                 };
                 let client = global.connect.client().await?;
-                // Older servers know only `role`.
-                if let [role] = request.roles[..] {
-                    (request.role, request.roles) = (role, Vec::new());
-                } else {
-                    client.require_feature_level(level::TOKEN_ROLES, "tokens with several roles").await?;
-                }
                 let call = async |via, request| access_service(via).create_token(request).await;
                 print_created(global, client.call(request, call).await?)
             }
@@ -209,7 +203,7 @@ async fn whoami(global: &GlobalOptions) -> CommandResult {
     let json = json::to_json(&caller);
     let cells = vec![
         caller.name.clone(),
-        roles(caller.role(), caller.roles()),
+        roles(caller.roles()),
         joined_or_all(&caller.node_groups),
         joined_or_all(&caller.kinds),
     ];
@@ -242,7 +236,7 @@ async fn list(global: &GlobalOptions) -> CommandResult {
         let cells = vec![
             token.token_id.clone(),
             token.name.clone(),
-            roles(token.role(), token.roles()),
+            roles(token.roles()),
             joined_or_all(&token.node_groups),
             joined_or_all(&token.kinds),
             time(token.expire_time),
@@ -336,9 +330,8 @@ fn joined_or_all(names: &[String]) -> String {
     if names.is_empty() { "all".into() } else { names.join(",") }
 }
 
-/// Older servers return only the first role.
-fn roles(first: pb::Role, all: impl Iterator<Item = pb::Role>) -> String {
-    std::iter::once(first).chain(all.skip(1)).map(role).collect::<Vec<_>>().join(",")
+fn roles(all: impl Iterator<Item = pb::Role>) -> String {
+    all.map(role).collect::<Vec<_>>().join(",")
 }
 
 fn role(role: pb::Role) -> &'static str {

@@ -94,8 +94,7 @@ enum Call {
     ///
     /// Example:
     ///   raftsman job submit sh --payload 'raftsman checkpoint receive packed --timeout 3d'
-    // These abbreviations are released, and `receive-any` would make them ambiguous.
-    #[command(verbatim_doc_comment, aliases = ["r", "re", "rec", "rece", "recei", "receiv"])]
+    #[command(verbatim_doc_comment)]
     Receive {
         /// Name of the signal
         signal: String,

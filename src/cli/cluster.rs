@@ -45,7 +45,7 @@ enum Subcommands {
         /// Comma-separated peer addresses of the initial voters. Default: the node's --join list
         #[arg(long, value_delimiter = ',', value_name = "PEERS")]
         join: Vec<String>,
-        /// Start at this feature level, so that JobTrackers of an older release can join
+        /// Start at this feature level, so that JobTrackers of the previous release can join
         #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
         feature_level: u32,
     },
@@ -109,7 +109,7 @@ enum Subcommands {
     #[command(verbatim_doc_comment)]
     Digest {
         /// Wait until the JobTracker has applied this log index
-        #[arg(long = "min-index", alias = "at-least", default_value_t, value_name = "INDEX")]
+        #[arg(long = "min-index", default_value_t, value_name = "INDEX")]
         at_least: u64,
     },
     /// Show or change cluster-wide limits, such as retention periods
@@ -121,7 +121,7 @@ enum Subcommands {
     /// Finish an upgrade by enabling the features of the new release
     ///
     /// Run this when every JobTracker runs the new release and you no longer need to roll back.
-    /// Afterwards, older releases cannot open the data directories. Running it again has no effect.
+    /// Afterwards, the previous release cannot open the data directories. Running it again has no effect.
     ///
     /// Example:
     ///   raftsman cluster finish-upgrade
@@ -262,7 +262,6 @@ async fn status(global: &GlobalOptions) -> CommandResult {
     let call = async |via, request| cluster(via).status(request).await;
     let status = client.read(pb::StatusRequest {}, call).await?;
     let mut status = global.connect.prefer_view_with_leader(status).await;
-    builds::fill_in_missing(&global.connect, &mut status).await;
     status.nodes.sort_by_key(|node| (node.role() != pb::NodeRole::Leader, node.name.clone()));
     if matches!(global.output, Format::Table | Format::Wide) {
         print_stderr(match (status.cluster_id.as_str(), status.leader_id.as_str()) {
@@ -371,12 +370,12 @@ async fn finish_upgrade(global: &GlobalOptions) -> CommandResult {
     let client = global.connect.client().await?;
     let call = async |via, request| cluster(via).finish_upgrade(request).await;
     let response = client.call(pb::FinishUpgradeRequest {}, call).await?;
-    // A leader of an older release considers its own highest level the goal.
+    // During a rolling upgrade, a leader of the previous release considers its own highest level the goal.
     let get_status = async |via, request| cluster(via).status(request).await;
     let nodes = client.read(pb::StatusRequest {}, get_status).await?.nodes;
     if let Some(newer) = nodes.iter().find(|node| node.feature_level_max > response.feature_level) {
         return Err(Failure::Conflict(format!(
-            "the feature level is {}, but {} supports {}: the leader runs an older release; upgrade every JobTracker first",
+            "the feature level is {}, but {} supports {}: the leader runs the previous release; upgrade every JobTracker first",
             response.feature_level, newer.name, newer.feature_level_max
         )));
     }

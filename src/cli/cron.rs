@@ -7,7 +7,7 @@ use raftsman_protocol::{pb, read_timestamp, timestamp};
 use serde_json::{Value, json};
 
 use super::GlobalOptions;
-use super::calendar::{calendars, connect};
+use super::calendar::calendars;
 use super::common::failure::{CommandResult, Failure};
 use super::common::output::{Format, Row, Shape, column, print_stderr, printable, warn};
 use super::common::time_args::TypedTime;
@@ -216,7 +216,7 @@ impl Preview {
             end_time: period.end.map(timestamp),
         };
         let call = async |via, request| calendars(via).preview_cron(request).await;
-        let response = connect(global).await?.read(request, call).await?;
+        let response = global.connect.client().await?.read(request, call).await?;
         let times =
             response.instants.iter().filter_map(|instant| read_timestamp(instant.time?).ok()).collect();
         Ok(Occurrences {

@@ -24,7 +24,7 @@ use super::common::connect::{cluster, monitor, nodes};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::to_json;
 use super::common::output::{Row, Shape, column};
-use super::common::{http_get, json as released};
+use super::common::{http_get, json};
 use super::jobtracker::Settings;
 
 /// Only this many bytes from the end of the log are included.
@@ -160,7 +160,7 @@ async fn collect_from_cluster(global: &GlobalOptions, all: &mut BundleContents) 
     let members: Vec<Value> = status.nodes.iter().map(|node| json!(to_json(node))).collect();
     let about = json!({
         "cluster_id": status.cluster_id, "leader_id": status.leader_id, "term": status.term,
-        "time": released::time(status.time), "feature_level": status.feature_level, "nodes": members,
+        "time": json::time(status.time), "feature_level": status.feature_level, "nodes": members,
     });
     all.add_json("cluster.json", Ok(about));
     for node in status.nodes {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use raftsman_client::JobClient;
-use raftsman_domain::level::V0_1_3;
 use raftsman_protocol::pb;
 
 use super::GlobalOptions;
@@ -85,7 +84,7 @@ pub(super) struct Drain {
     #[arg(long, default_value = "")]
     reason: String,
     /// Make the TaskTracker process exit once it is idle; it stays drained after a restart
-    #[arg(long = "exit", alias = "and-leave")]
+    #[arg(long = "exit")]
     and_leave: bool,
     /// Wait until the TaskTracker is idle or, with --exit, offline
     #[arg(long)]
@@ -167,7 +166,7 @@ impl Pause {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let (by, reason, idempotency) = (caller_name(), self.reason, new_idempotency());
-        let end = self.end.resolve(&client).await?;
+        let end = self.end.resolve()?;
         let outcome = |changed: bool, hold: Option<&pb::Hold>, target: &str| {
             if !changed && end.is_some() {
                 warn_of_longer_pause(
@@ -178,7 +177,6 @@ impl Pause {
             if changed { "PAUSED" } else { "ALREADY_PAUSED" }
         };
         let Some(group) = self.group else {
-            client.require_feature_level(V0_1_3, "pausing all node groups").await?;
             let request = pb::PauseAllGroupsRequest { by, reason, end, idempotency };
             let response =
                 client.call(request, async |via, request| nodes(via).pause_all_groups(request).await).await?;
@@ -199,7 +197,6 @@ impl Resume {
         let client = global.connect.client().await?;
         let outcome = |changed: bool| if changed { "RESUMED" } else { "NOT_PAUSED" };
         let Some(group) = self.group else {
-            client.require_feature_level(V0_1_3, "the pause of all node groups").await?;
             let request = pb::ResumeAllGroupsRequest { by: caller_name(), idempotency: new_idempotency() };
             let response = client
                 .call(request, async |via, request| nodes(via).resume_all_groups(request).await)

@@ -140,13 +140,12 @@ fn row(finding: &Finding) -> Row {
 
 async fn check_running(global: &GlobalOptions) -> Result<Vec<Finding>, Failure> {
     let client = global.connect.client().await?;
-    let mut status = match members::status(&global.connect, &client).await {
+    let status = match members::status(&global.connect, &client).await {
         Err(Failure::Cluster(ClientError::Refused(error))) if error.reason == Reason::PermissionDenied => {
             return check_scope(&client).await;
         }
         status => global.connect.prefer_view_with_leader(status?).await,
     };
-    builds::fill_in_missing(&global.connect, &mut status).await;
     let mut findings = check_cluster(&status);
     if !status.nodes.is_empty() {
         findings.push(headroom::check_voters(&status.nodes));
@@ -227,13 +226,12 @@ async fn check_state(client: &JobClient, now: i64) -> Result<(Vec<Finding>, Rais
     };
     findings.extend(pauses);
     findings.extend(problems::findings(jobs));
-    // Older releases have no gates.
     findings.extend(gates.ok().and_then(|listed| headroom::check_gates(&listed.gates)));
     // A missing limit is no failure, because the exit status of a healthy cluster must not change with an upgrade.
     if lacks_history_limit.unwrap_or(false) {
         findings.push(Finding::passed("history", "", super::limits::NO_HISTORY_LIMIT));
     }
-    // Only admins may list tokens, and the first release has none. Other callers see the alarm.
+    // Only admins may list tokens. Other callers see the alarm.
     if let Ok(listed) = tokens {
         findings.extend(listed.tokens.iter().filter_map(|token| check_token(token, now)));
     }
@@ -342,7 +340,7 @@ fn check_node(name: &str, metrics: &str) -> Vec<Finding> {
         let fix = "add the issuer to that file, or use a certificate from the cluster's CA: `raftsman help security`";
         findings.push(Finding::failed("certificate", name, found, fix));
     } else if days.is_some_and(|days| days < 1.0) {
-        // The metric is 0 for every invalid certificate, and older releases do not report an unknown issuer.
+        // The metric is 0 for every invalid certificate.
         let found = "its certificate expires within a day or is not valid now";
         let fix = "check its dates and its issuer, and renew it: `raftsman help security`";
         findings.push(Finding::failed("certificate", name, found, fix));
@@ -501,14 +499,14 @@ mod tests {
     #[test]
     fn unfinished_upgrade_is_open_and_does_not_fail() {
         let upgrade_at = |feature_level| {
-            let nodes = vec![pb::ClusterNode { feature_level_max: 19, ..Default::default() }];
+            let nodes = vec![pb::ClusterNode { feature_level_max: 20, ..Default::default() }];
             let findings = check_cluster(&pb::StatusResponse { feature_level, nodes, ..Default::default() });
             findings.into_iter().find(|finding| finding.check == "upgrade")
         };
-        let finding = upgrade_at(18).expect("the cluster is below the level of its nodes");
+        let finding = upgrade_at(19).expect("the cluster is below the level of its nodes");
         assert!(finding.is_open && finding.fix.is_none(), "{finding:?}");
-        assert!(finding.found.contains("is at 18; run `raftsman cluster finish-upgrade`"), "{finding:?}");
-        assert_eq!(upgrade_at(19), None);
+        assert!(finding.found.contains("is at 19; run `raftsman cluster finish-upgrade`"), "{finding:?}");
+        assert_eq!(upgrade_at(20), None);
     }
 
     #[test]
@@ -518,6 +516,7 @@ mod tests {
             name: name.into(),
             health: health.into(),
             lag,
+            feature_level_max: 20,
             version: version.into(),
             ..Default::default()
         };
@@ -546,7 +545,7 @@ mod tests {
             node | n1 | ok | up, 0 entries behind
             node | n2 | wrong | up, 20000 entries behind
             node | n3 | wrong | unreachable
-            releases |  | wrong | 0.1.0 (commit not reported, feature level 1) on n1; 0.2.0 (commit not reported, feature level 1) on n2
+            releases |  | wrong | 0.1.0 (commit not reported, feature level 20) on n1; 0.2.0 (commit not reported, feature level 20) on n2
             disk | n1 | wrong | 12 % free
             clocks | n1 | wrong | clock skew is at most 1.500 s
             certificate | n1 | wrong | its certificate expires in 13 days

@@ -77,7 +77,7 @@ enum Subcommands {
         #[command(flatten)]
         letters: DeadLetterSelector,
         /// Also resend dead letters that the cluster may already have accepted
-        #[arg(long = "allow-duplicates", alias = "maybe-done")]
+        #[arg(long = "allow-duplicates")]
         maybe_done: bool,
     },
     /// Delete dead letters

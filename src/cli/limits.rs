@@ -100,7 +100,7 @@ fn show(unit: pb::LimitUnit, value: u64) -> String {
 }
 
 /// Parses `NAME=VALUE`, reading the value in the unit of the named limit. The result has the limit's
-/// protocol name, which older servers also accept.
+/// protocol name.
 fn parse(change: &str, limits: &[pb::Limit]) -> Result<pb::LimitChange, String> {
     let (name, value) = change
         .split_once('=')

@@ -90,7 +90,6 @@ struct Series {
     /// Kind of object that the series describe
     #[arg(
         long = "scope",
-        alias = "of",
         value_enum,
         ignore_case = true,
         default_value_t,

@@ -89,10 +89,10 @@ struct History {
     #[arg(long, value_name = "NAME")]
     identity: Option<String>,
     /// Only connections
-    #[arg(long = "connected", alias = "came", conflicts_with = "went")]
+    #[arg(long = "connected", conflicts_with = "went")]
     came: bool,
     /// Only disconnections
-    #[arg(long = "disconnected", alias = "went")]
+    #[arg(long = "disconnected")]
     went: bool,
     /// Only events at or after this time: 2031-04-05T06:07:08Z, or 15m for 15 minutes ago
     #[arg(long, value_name = "TIME")]

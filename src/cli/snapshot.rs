@@ -310,12 +310,10 @@ impl Restore {
                 options.name
             ));
             // Every policy can hold at-most-once work.
-            if missed == MissedPolicy::Hold || found.head.feature_level >= pb::Job::CHECKPOINTS_LEVEL {
-                print_stderr(
-                    "Review any held jobs with `raftsman job list --held`. Release them with `raftsman job \
+            print_stderr(
+                "Review any held jobs with `raftsman job list --held`. Release them with `raftsman job \
                      bulk resume --held`, or drop them with `raftsman job bulk cancel --held`.",
-                );
-            }
+            );
         }
         let jobs = found.content.inventory.tables.get("jobs").map_or(0, |table| table.rows);
         let count_of = |was| counts.get(&was).copied().unwrap_or_default();

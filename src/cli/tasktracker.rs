@@ -42,7 +42,7 @@ enum Subcommands {
     List(node::List),
     Drain(dispatch_control::Drain),
     Undrain(dispatch_control::Undrain),
-    #[command(name = "concurrency", alias = "slots")]
+    #[command(name = "concurrency")]
     Slots(dispatch_control::SetConcurrency),
 }
 

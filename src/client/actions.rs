@@ -32,20 +32,6 @@ impl JobAction {
         self.reason = reason.into();
         self
     }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn because(self, reason: impl Into<String>) -> JobAction {
-        self.reason(reason)
-    }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of_revision(self, revision: u64) -> JobAction {
-        self.expect_revision(revision)
-    }
 }
 
 impl<T: Into<JobRef>> From<T> for JobAction {
@@ -113,16 +99,14 @@ impl JobClient {
     /// Runs a job now with another payload or additional parameters. Only this run and its retries use them.
     ///
     /// # Errors
-    /// The errors of [`JobClient::trigger`]. [`ClientError::Refused`] with NODE_BEHIND if the cluster is below
-    /// feature level 8, or with INVALID_ARGUMENT if the overrides are too large or name a secret parameter.
+    /// The errors of [`JobClient::trigger`]. [`ClientError::Refused`] with INVALID_ARGUMENT if the overrides are too large
+    /// or name a secret parameter.
     pub async fn trigger_with(
         &self,
         action: impl Into<JobAction>,
         overrides: &RunOverrides,
     ) -> Result<pb::TriggerResponse, ClientError> {
-        let action = action.into();
-        self.require_overrides_support().await?;
-        self.send_trigger(action, Some(overrides.into())).await
+        self.send_trigger(action.into(), Some(overrides.into())).await
     }
 
     async fn send_trigger(

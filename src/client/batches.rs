@@ -15,7 +15,6 @@ use tonic::metadata::MetadataValue;
 use super::ClientError;
 use super::counters::AtomicCounters;
 use super::fail_store::{FailStoreHandle, PendingResult};
-use super::feature_level::level_of_jobs;
 use super::retry::{RetryingCaller, Route};
 use super::session::{Sequences, is_busy, mutate, mutate_unless_busy};
 
@@ -178,9 +177,7 @@ impl BatchSender {
         is_shared: bool,
         fail_store: &FailStoreHandle,
     ) -> Result<Vec<BatchItem>, ClientError> {
-        // The replay checks the feature level of jobs that were admitted while the cluster could not be asked.
-        let is_unchecked = level_of_jobs(jobs).is_some_and(|needed| !self.sequences.has_seen_level(needed));
-        if is_unchecked || !fail_store.may_send(jobs).await {
+        if !fail_store.may_send(jobs).await {
             return fail_store.save(jobs.to_vec(), None, None).await;
         }
         match self.send(jobs, is_shared, Instant::now() + fail_store.save_after()).await {

@@ -201,14 +201,7 @@ impl JobClientBuilder {
             node_group: self.node_group,
             start_number,
             task_ids: AtomicU64::new(0),
-            known_level: Default::default(),
         })))
-    }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub fn patience(self, request_timeout: Duration) -> JobClientBuilder {
-        self.request_timeout(request_timeout)
     }
 }
 

@@ -2,10 +2,8 @@
 
 use pb::calendar_service_client::CalendarServiceClient;
 use raftsman_connection::MESSAGE_BYTES_MAX;
-use raftsman_domain::level;
 use raftsman_protocol::pb;
 
-use super::feature_level::GATES;
 use super::{CallChannel, ClientError, JobClient};
 
 fn calendars(via: CallChannel) -> CalendarServiceClient<CallChannel> {
@@ -51,13 +49,8 @@ impl JobClient {
     /// requires the operator role and a token without a scope.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] if the days are invalid, the revision differs from the expected one, or the cluster is
-    /// below feature level 10.
+    /// [`ClientError::Refused`] if the days are invalid, or the revision differs from the expected one.
     pub async fn set_calendar(&self, request: pb::SetCalendarRequest) -> Result<bool, ClientError> {
-        self.require_feature_level(GATES, "calendars").await?;
-        if !request.job_set.is_empty() {
-            self.require_feature_level(level::COMPOSITION, "calendars of job sets").await?;
-        }
         let call = |via, idempotency| {
             let request = pb::SetCalendarRequest { idempotency, ..request.clone() };
             async move { calendars(via).set_calendar(request).await }
@@ -70,7 +63,6 @@ impl JobClient {
     /// # Errors
     /// [`ClientError::Refused`] if the calendar does not exist, or an active job uses it.
     pub async fn delete_calendar(&self, name: &str) -> Result<(), ClientError> {
-        self.require_feature_level(GATES, "calendars").await?;
         let call = |via, idempotency| {
             let request = pb::DeleteCalendarRequest { name: name.into(), idempotency, ..Default::default() };
             async move { calendars(via).delete_calendar(request).await }

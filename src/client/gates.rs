@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use pb::gate_service_client::GateServiceClient;
 use raftsman_connection::MESSAGE_BYTES_MAX;
-use raftsman_protocol::gate::{BREAKERS, BREAKERS_LEVEL};
 use raftsman_protocol::{duration, pb};
 
-use super::feature_level::GATES;
 use super::step::wire_count;
 use super::{CallChannel, ClientError, JobClient};
 
@@ -94,7 +92,7 @@ impl GateLimits {
     }
 
     /// Gives each key a [`Breaker`], or one with this number of failures and the default times. 0 removes the gate's
-    /// breaker, and limits without this call keep it. It requires feature level 19.
+    /// breaker, and limits without this call keep it.
     #[doc(alias = "circuit_breaker")]
     pub fn breaker(self, breaker: impl Into<Breaker>) -> GateLimits {
         GateLimits(pb::GateLimits { breaker: Some(breaker.into().0), ..self.0 })
@@ -210,18 +208,14 @@ impl JobClient {
     /// requires the operator role.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] if the limits are invalid, the hold mode or order would change while the gate has active
-    /// runs, or the cluster is below feature level 10.
+    /// [`ClientError::Refused`] if the limits are invalid, or the hold mode or order would change while the gate has active
+    /// runs.
     pub async fn set_gate(
         &self,
         node_group: &str,
         name: &str,
         limits: GateLimits,
     ) -> Result<bool, ClientError> {
-        self.require_gate_support().await?;
-        if limits.0.breaker.is_some() {
-            self.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
-        }
         let call = |via, idempotency| {
             let (node_group, name, limits) = (node_group.into(), name.into(), Some(limits.0.clone()));
             let request = pb::SetGateRequest { node_group, name, limits, idempotency, ..Default::default() };
@@ -241,7 +235,6 @@ impl JobClient {
         key: &str,
         limits: KeyLimits,
     ) -> Result<bool, ClientError> {
-        self.require_gate_support().await?;
         let call = |via, idempotency| {
             let (node_group, name, key) = (node_group.into(), name.into(), key.into());
             let limits = Some(limits.0.clone());
@@ -261,7 +254,6 @@ impl JobClient {
         name: &str,
         key: &str,
     ) -> Result<bool, ClientError> {
-        self.require_gate_support().await?;
         let call = |via, idempotency| {
             let (node_group, name, key) = (node_group.into(), name.into(), key.into());
             let request =
@@ -274,15 +266,13 @@ impl JobClient {
     /// Resets the breaker of a key, so that its runs start. It never lifts a halt. Returns false if the key was not tripped.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] if the gate does not exist, or the cluster is below feature level 19.
+    /// [`ClientError::Refused`] if the gate does not exist.
     pub async fn reset_gate_breaker(
         &self,
         node_group: &str,
         name: &str,
         key: &str,
     ) -> Result<bool, ClientError> {
-        // An older JobTracker would ignore the field and lift a halt.
-        self.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
         let call = |via, idempotency| {
             let (node_group, name, key) = (node_group.into(), name.into(), key.into());
             let request = pb::ReleaseGateKeyRequest {
@@ -303,7 +293,6 @@ impl JobClient {
     /// # Errors
     /// [`ClientError::Refused`] if the gate does not exist, or has active runs or halted keys.
     pub async fn delete_gate(&self, node_group: &str, name: &str) -> Result<(), ClientError> {
-        self.require_gate_support().await?;
         let call = |via, idempotency| {
             let request = pb::DeleteGateRequest {
                 node_group: node_group.into(),
@@ -314,9 +303,5 @@ impl JobClient {
             async move { gates(via).delete_gate(request).await }
         };
         self.mutate(call).await.map(drop)
-    }
-
-    async fn require_gate_support(&self) -> Result<(), ClientError> {
-        self.require_feature_level(GATES, "gates").await
     }
 }

@@ -27,7 +27,6 @@ mod counters;
 mod definition;
 mod error;
 mod fail_store;
-mod feature_level;
 mod gates;
 mod handle;
 mod limiter;
@@ -63,7 +62,6 @@ use tonic::{Response, Status};
 use batches::{BATCH_JOBS_MAX, BatchItem, BatchSender, split_into_batches};
 use counters::AtomicCounters;
 use fail_store::FailStoreHandle;
-use feature_level::KnownLevel;
 use limiter::Limiter;
 use middleware::SubmitChain;
 use retry::{RetryingCaller, Route};
@@ -90,12 +88,6 @@ pub use submit::{Retry, Submit};
 pub use update::{JobUpdate, UpdateResult};
 pub use workflows::RetrySteps;
 pub use workflows::checkpoints::Signal;
-// Names from earlier releases; see `compat.rs`.
-#[doc(hidden)]
-pub use self::{
-    actions::JobAction as Act, handle::CancelResult as CancelAnswer, retry::CallChannel as Via,
-    retry::DeadlineInterceptor as UntilDeadline, update::UpdateResult as UpdateAnswer,
-};
 
 /// The maximum duration of one long poll in [`JobClient::wait`].
 const LONG_POLL_MAX: Duration = Duration::from_secs(20);
@@ -121,7 +113,6 @@ struct Inner {
     /// A random id of this client instance, used in generated task ids.
     start_number: u64,
     task_ids: AtomicU64,
-    known_level: KnownLevel,
 }
 
 fn jobs(via: CallChannel) -> JobServiceClient<CallChannel> {
@@ -206,7 +197,7 @@ impl JobClient {
         };
         let mut results = Vec::with_capacity(jobs.len());
         for batch in split_into_batches(jobs) {
-            results.extend(match self.admit(&batch, deadline).await {
+            results.extend(match self.admit(batch.len(), deadline).await {
                 Ok(deadline) => self.0.batches.submit_mixed(batch, deadline).await,
                 Err(error) => vec![Err(error); batch.len()],
             });
@@ -227,9 +218,9 @@ impl JobClient {
             Box::pin(self.submit_named(job, request_id, deadline)).await?
         } else if order_keys(&job).next().is_some() {
             let wait = self.reserve(1).map_err(|error| self.0.batches.count_failure(error))?;
-            Box::pin(submitter.submit_ordered(job, self, Instant::now() + wait)).await?
+            Box::pin(submitter.submit_ordered(job, Instant::now() + wait)).await?
         } else {
-            let deadline = self.admit(std::slice::from_ref(&*job), deadline).await?;
+            let deadline = self.admit(1, deadline).await?;
             submitter.submit(job, deadline).await?
         };
         JobHandle::from_item(self, item)
@@ -243,16 +234,15 @@ impl JobClient {
     ) -> Result<BatchItem, ClientError> {
         let jobs = std::slice::from_ref(&*job);
         let _turn = self.0.submitter.turn(jobs, Some(deadline)).await?;
-        let deadline = self.admit(jobs, deadline).await?;
+        let deadline = self.admit(1, deadline).await?;
         self.0.batches.submit_named(job, request_id, deadline).await
     }
 
-    /// Checks that the cluster supports the jobs, and waits for the submit limiter. That wait has a limit of its own, so
-    /// the returned deadline is extended by it.
-    async fn admit(&self, jobs: &[pb::Job], deadline: Instant) -> Result<Instant, ClientError> {
-        let reserved = self.require_job_support(jobs).await.and_then(|()| self.reserve(jobs.len()));
-        let wait = reserved
-            .inspect_err(|_| AtomicCounters::add(&self.0.batches.counters.submit_failed, jobs.len()))?;
+    /// Waits for the submit limiter. That wait has a limit of its own, so the returned deadline is extended by it.
+    async fn admit(&self, jobs: usize, deadline: Instant) -> Result<Instant, ClientError> {
+        let wait = self
+            .reserve(jobs)
+            .inspect_err(|_| AtomicCounters::add(&self.0.batches.counters.submit_failed, jobs))?;
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;
         }
@@ -331,7 +321,6 @@ impl JobClient {
         job: impl Into<JobRef>,
         update: JobUpdate,
     ) -> Result<UpdateResult, ClientError> {
-        self.require_update_support(update.values()).await?;
         let target = match job.into() {
             JobRef::Id(id) => pb::update_request::Target::JobId(id),
             JobRef::Task { node_group, task_id } => {
@@ -445,17 +434,7 @@ impl JobClient {
     /// If the cluster is unavailable or the page token is invalid.
     pub async fn list_jobs(&self, request: pb::ListJobsRequest) -> Result<pb::ListJobsResponse, ClientError> {
         let route = Route::for_consistency(request.consistency);
-        let mut page = self
-            .read_from(route, request.clone(), async |via, request| jobs(via).list_jobs(request).await)
-            .await?;
-        if let Some(error) = request.ignored_input_filter(page.input_searched) {
-            return Err(ClientError::Refused(error));
-        }
-        // An older JobTracker ignores these filters.
-        if request.filters_by_metadata() {
-            page.jobs.retain(|job| job.spec.as_ref().is_some_and(|spec| request.matches_metadata(spec)));
-        }
-        Ok(page)
+        self.read_from(route, request, async |via, request| jobs(via).list_jobs(request).await).await
     }
 
     /// Returns one page of a job's run history.

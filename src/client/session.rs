@@ -2,7 +2,7 @@
 //! which lets the cluster deduplicate retries.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use pb::job_service_client::JobServiceClient;
 use raftsman_connection::Backoff;
@@ -26,8 +26,6 @@ pub(super) struct Sequences {
     identity: Identity,
     /// The lock is held while a session is being opened, so that concurrent calls share one session.
     session: tokio::sync::Mutex<Option<Arc<Session>>>,
-    /// The highest feature level that the cluster has reported when a session was opened.
-    feature_level: AtomicU32,
 }
 
 #[derive(Debug)]
@@ -52,34 +50,7 @@ impl Sequences {
     }
 
     pub(super) fn new(identity: Identity) -> Sequences {
-        Sequences { identity, session: tokio::sync::Mutex::new(None), feature_level: AtomicU32::new(0) }
-    }
-
-    /// Returns whether the cluster is known to have reached a feature level of 9 or higher, without asking it.
-    pub(super) fn has_seen_level(&self, needed: u32) -> bool {
-        self.feature_level.load(Ordering::Relaxed) >= needed
-    }
-
-    /// Returns whether the cluster has reached a feature level of 9 or higher. Only `OpenClient` reports the level to
-    /// every token that may submit, so a level that is too low is checked again by opening an unused session.
-    pub(super) async fn has_level(
-        &self,
-        caller: &RetryingCaller,
-        deadline: Instant,
-        needed: u32,
-    ) -> Result<bool, ClientError> {
-        if self.has_seen_level(needed) {
-            return Ok(true);
-        }
-        // Another call may hold the lock until a later deadline.
-        let Ok(mut session) = timeout_at(deadline, self.session.lock()).await else {
-            return Err(ClientError::NotDone(caller.unreachable_error()));
-        };
-        if !self.has_seen_level(needed) {
-            let opened = self.open(caller, deadline).await?;
-            session.get_or_insert(opened);
-        }
-        Ok(self.has_seen_level(needed))
+        Sequences { identity, session: tokio::sync::Mutex::new(None) }
     }
 
     pub(super) async fn take(
@@ -146,7 +117,6 @@ impl Sequences {
             ClientError::Unknown(rpc_error) => ClientError::NotDone(rpc_error),
             other => other,
         })?;
-        self.feature_level.fetch_max(opened.feature_level, Ordering::Relaxed);
         let permits =
             usize::try_from(opened.window.clamp(1, IN_FLIGHT_MAX)).expect("the window is clamped to 64");
         let (client_id, window) = (opened.client_id, Arc::new(Semaphore::new(permits)));

@@ -90,7 +90,7 @@ impl Step {
     }
 
     /// Creates a step that executes nothing and waits for a signal, whose payload becomes its result.
-    /// [`Step::run_timeout`] limits the wait. It requires feature level 16.
+    /// [`Step::run_timeout`] limits the wait.
     pub fn wait_for_signal(name: impl Into<String>, signal: impl Into<String>) -> Step {
         Step(pb::Step { name: name.into(), signal: Some(signal.into()), ..Default::default() })
     }
@@ -200,7 +200,7 @@ impl Step {
     }
 
     /// Like [`Step::approval`], but only these callers may approve or reject. Each is the name of a token, or of a person
-    /// who logs in. It requires feature level 15.
+    /// who logs in.
     pub fn approvers(mut self, names: &[&str]) -> Step {
         self.0.approvers = names.iter().map(ToString::to_string).collect();
         self.approval()
@@ -302,7 +302,7 @@ impl Step {
         self
     }
 
-    /// Starts the children only when this gate of their node group allows it. It requires feature level 10. Default: the
+    /// Starts the children only when this gate of their node group allows it. Default: the
     /// workflow's gate, if that is in the same node group and holds permits per execution.
     pub fn gate(mut self, name: impl Into<String>) -> Step {
         self.0.gate.get_or_insert_default().name = name.into();

@@ -213,12 +213,12 @@ impl Submit {
         self.schedule(Schedule::Repeat(RepeatSchedule { interval: interval.into(), count, first: None }))
     }
 
-    /// With [`Submit::repeat`], counts each interval from the end of the previous run. It requires feature level 16.
+    /// With [`Submit::repeat`], counts each interval from the end of the previous run.
     pub fn fixed_delay(self) -> Submit {
         self.with_repeat("repeat.fixed_delay", |repeat| repeat.fixed_delay = Some(true))
     }
 
-    /// With [`Submit::repeat`], does not let skipped occurrences use up the count. It requires feature level 18.
+    /// With [`Submit::repeat`], does not let skipped occurrences use up the count.
     pub fn count_runs(self) -> Submit {
         self.with_repeat("repeat.count_runs", |repeat| repeat.count_runs = Some(true))
     }
@@ -228,8 +228,7 @@ impl Submit {
         self.wire_schedule(schedule.into())
     }
 
-    /// Leaves out the occurrences of a cron job that fall on the non-working days of a business calendar. Like the
-    /// options from here to [`Submit::debounce_at_most`], it requires feature level 10.
+    /// Leaves out the occurrences of a cron job that fall on the non-working days of a business calendar.
     pub fn calendar(self, name: impl Into<String>) -> Submit {
         self.with_cron("cron.calendar", |cron| cron.calendar = name.into())
     }
@@ -315,14 +314,14 @@ impl Submit {
     }
 
     /// Gives each run at most one execution. If that is lost or interrupted, the run becomes DEAD with an unknown
-    /// outcome. The job can neither have retries nor wait. It requires feature level 16.
+    /// outcome. The job can neither have retries nor wait.
     pub fn at_most_once(mut self) -> Submit {
         self.job.at_most_once = Some(true);
         self
     }
 
     /// Sends the payload, and those of any steps, only to the executing TaskTracker. No read returns or searches them, but
-    /// params, results, errors and logs stay visible. It requires feature level 19.
+    /// params, results, errors and logs stay visible.
     pub fn secret_payload(mut self) -> Submit {
         self.job.secret_payload = Some(true);
         self
@@ -386,7 +385,7 @@ impl Submit {
         self
     }
 
-    /// Sets what closes the failures of a cron or repeat job. It requires feature level 19.
+    /// Sets what closes the failures of a cron or repeat job.
     pub fn close_failures(mut self, policy: CloseFailures) -> Submit {
         self.job.set_close_failures(wire_close_failures(policy));
         self
@@ -399,20 +398,19 @@ impl Submit {
         self
     }
 
-    /// Makes these runs send the end of their log to the targets that ask for reports. It requires feature level 18.
+    /// Makes these runs send the end of their log to the targets that ask for reports.
     pub fn report_on(mut self, runs: ReportOn) -> Submit {
         self.job.notify.get_or_insert_default().set_report_on(runs.into());
         self
     }
 
-    /// Notifies when a run has not finished this long after its scheduled time. It requires feature level 15.
+    /// Notifies when a run has not finished this long after its scheduled time.
     pub fn finish_within(mut self, limit: Duration) -> Submit {
         self.job.notify.get_or_insert_default().finish_within = Some(duration(limit.into()));
         self
     }
 
-    /// Adds a step, which makes the job a workflow. Like the other options for workflows, shards and routing, it
-    /// requires feature level 9.
+    /// Adds a step, which makes the job a workflow.
     pub fn step(mut self, step: Step) -> Submit {
         self.job.steps.push(step.into());
         self

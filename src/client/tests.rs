@@ -35,7 +35,6 @@ pub(super) enum InjectedFault {
 #[derive(Debug, Default)]
 pub(super) struct Cluster {
     pub(super) clients: u64,
-    pub(super) feature_level: u32,
     /// The identities that opened a session, in order.
     pub(super) identities: Vec<String>,
     responses: BTreeMap<(String, u64), (Vec<pb::Job>, pb::SubmitResponse)>,
@@ -101,8 +100,7 @@ impl JobService for FakeJobs {
         cluster.identities.push(request.into_inner().identity);
         cluster.clients += 1;
         let client_id = format!("{}.0", cluster.clients);
-        let feature_level = cluster.feature_level;
-        Ok(Response::new(pb::OpenClientResponse { client_id, window: 16, committed: None, feature_level }))
+        Ok(Response::new(pb::OpenClientResponse { client_id, window: 16, ..Default::default() }))
     }
 
     async fn submit(
@@ -345,7 +343,6 @@ async fn concurrent_submits_are_batched_and_get_their_own_results() {
 #[tokio::test]
 async fn all_kinds_of_submit_keep_their_order_behind_a_rejected_one() {
     let (_node, jobs, client) = one_leader(&[InjectedFault::Busy, InjectedFault::Busy]).await;
-    jobs.0.lock().feature_level = 10;
     let job = |task_id: &str| client.submit_raw("k", "").task_id(task_id).gate("ledger");
     let _ = futures_util::future::join4(
         job("a").into_future(),
@@ -586,42 +583,21 @@ fn futures_of_the_client_can_be_spawned() {
 }
 
 #[tokio::test]
-async fn workflow_fields_are_sent_only_after_the_feature_level_has_risen() {
+async fn step_options_reach_the_cluster() {
     let (_node, jobs, client) = one_leader(&[]).await;
-    let steps = || [Step::new("list", "k"), Step::new("map", "k").items_from("list").tolerate_all()];
-    let raw = || client.submit_raw("k", "");
-    for submit in
-        [client.submit_workflow(steps()), raw().shards(2), raw().sticky_key("a"), raw().may_spawn("k")]
-    {
-        assert_eq!(submit.await.unwrap_err().reason(), Some(Reason::NodeBehind));
-    }
-    let retried = client.retry_steps("1.0/0", RetrySteps::new().skip("list")).await;
-    assert_eq!(retried.unwrap_err().reason(), Some(Reason::NodeBehind));
-    assert_eq!(jobs.0.lock().submits, 0);
-
-    jobs.0.lock().feature_level = 9;
-    client.submit_workflow(steps()).await.unwrap();
-    let sessions = jobs.0.lock().clients;
-    raw().broadcast().await.unwrap();
+    let steps = [Step::new("list", "k"), Step::new("map", "k").items_from("list").tolerate_all()];
+    client.submit_workflow(steps).await.unwrap();
     let cluster = jobs.0.lock();
-    assert_eq!(cluster.clients, sessions, "a sufficient level is not checked again");
     let map = &cluster.jobs[0].steps[1];
     assert_eq!((&map.fan_out, map.tolerate), (&Some(pb::step::FanOut::ItemsFrom("list".into())), -1));
 }
 
 #[tokio::test]
-async fn gate_fields_are_sent_only_after_the_feature_level_has_risen() {
+async fn debounce_needs_a_task_id_and_a_calendar_needs_a_cron_schedule() {
     let (_node, jobs, client) = one_leader(&[]).await;
-    jobs.0.lock().feature_level = 9;
     let raw = || client.submit_raw("k", "").task_id("t");
     let daily = || raw().calendar("cn").shift(-1).cron("@daily", "UTC");
     let second = Duration::from_secs(1);
-    for submit in
-        [raw().gate("g"), raw().debounce(second), raw().step(Step::new("a", "k").gate("g")), daily()]
-    {
-        assert_eq!(submit.await.unwrap_err().reason(), Some(Reason::NodeBehind));
-    }
-    jobs.0.lock().feature_level = 10;
     for submit in [client.submit_raw("k", "").debounce(second), raw().calendar("cn").run_in(second)] {
         assert!(matches!(submit.await, Err(ClientError::Wrong(_))));
     }
@@ -642,40 +618,23 @@ async fn payload_that_is_declared_at_most_once_is_submitted_with_that_option() {
         const KIND: &'static str = "payout";
         const AT_MOST_ONCE: bool = true;
     }
-    // A cluster below level 16 would ignore the option, so the client refuses to send only a job that has it.
     let (_node, jobs, client) = one_leader(&[]).await;
-    jobs.0.lock().feature_level = 15;
-    assert_eq!(client.submit(Payout).await.unwrap_err().reason(), Some(Reason::NodeBehind));
+    client.submit(Payout).await.unwrap();
+    assert!(jobs.0.lock().jobs[0].at_most_once());
 }
 
 #[tokio::test]
-async fn checkpoint_fields_are_sent_only_after_the_feature_level_has_risen() {
+async fn fixed_delay_needs_a_repeat_schedule() {
     let (_node, jobs, client) = one_leader(&[]).await;
-    jobs.0.lock().feature_level = 15;
     let raw = || client.submit_raw("k", "");
-    let delayed = || raw().fixed_delay().repeat(Duration::from_secs(1), None);
-    let steps = [Step::wait_for_signal("a", "go"), Step::new("a", "k").at_most_once()];
-    for submit in steps.map(|step| raw().step(step)).into_iter().chain([raw().at_most_once(), delayed()]) {
-        assert_eq!(submit.await.unwrap_err().reason(), Some(Reason::NodeBehind));
-    }
-    assert_eq!(client.retry_from_start("1.0/0").await.unwrap_err().reason(), Some(Reason::NodeBehind));
-    assert_eq!(client.signal("1.0/0", "go", 7).await.unwrap_err().reason(), Some(Reason::NodeBehind));
-
-    jobs.0.lock().feature_level = 16;
     assert!(matches!(raw().fixed_delay().cron("@daily", "UTC").await, Err(ClientError::Wrong(_))));
-    delayed().await.unwrap();
+    raw().fixed_delay().repeat(Duration::from_secs(1), None).await.unwrap();
     assert!(jobs.0.lock().jobs[0].has_fixed_delay());
 }
 
 #[tokio::test]
-async fn secret_payload_is_not_sent_to_a_cluster_that_would_show_it() {
+async fn secret_payload_option_reaches_the_cluster() {
     let (_node, jobs, client) = one_leader(&[]).await;
-    let submit = || client.submit_raw("k", "hunter2").secret_payload();
-    jobs.0.lock().feature_level = 18;
-    assert_eq!(submit().await.unwrap_err().reason(), Some(Reason::NodeBehind));
-    assert!(jobs.0.lock().jobs.is_empty());
-
-    jobs.0.lock().feature_level = 19;
-    submit().await.unwrap();
+    client.submit_raw("k", "hunter2").secret_payload().await.unwrap();
     assert!(jobs.0.lock().jobs[0].secret_payload());
 }

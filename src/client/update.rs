@@ -293,10 +293,6 @@ impl JobUpdate {
         })
     }
 
-    pub(super) fn values(&self) -> &pb::Job {
-        &self.job
-    }
-
     pub(super) fn request(&self) -> pb::UpdateRequest {
         pb::UpdateRequest {
             dry_run: false,

@@ -10,9 +10,6 @@ use raftsman_protocol::pb;
 
 use super::Address;
 
-/// Node ids remembered per cluster: far more than years of node replacements produce.
-const MEMBERS_MAX: usize = 1_024;
-
 /// The cluster identities that the connected addresses have reported.
 #[derive(Debug)]
 pub(super) struct ClusterCheck {
@@ -25,7 +22,7 @@ pub(super) struct ClusterCheck {
 
 #[derive(Clone, Debug)]
 struct Report {
-    /// Empty if the server sends none.
+    /// Empty if the node belongs to no cluster yet.
     cluster_id: String,
     members: BTreeSet<String>,
 }
@@ -53,7 +50,7 @@ impl ClusterCheck {
         let report = Report::of(message);
         if self.configured.contains(from) {
             // A node that is not initialised yet belongs to no cluster, so it changes no expectation.
-            if !report.is_empty() {
+            if !report.cluster_id.is_empty() {
                 self.expected.insert(from.clone(), report);
             }
             return true;
@@ -64,11 +61,6 @@ impl ClusterCheck {
         if !self.is_expected(&report) && !is_recovered {
             self.accepted.remove(from);
             return false;
-        }
-        // Servers without an id stay recognisable while their members are replaced one by one.
-        for expected in self.expected.values_mut().filter(|expected| expected.is_same_cluster(&report)) {
-            let room = MEMBERS_MAX.saturating_sub(expected.members.len());
-            expected.members.extend(report.members.iter().take(room).cloned());
         }
         self.accepted.insert(from.clone(), report);
         true
@@ -84,7 +76,8 @@ impl ClusterCheck {
     }
 
     fn is_expected(&self, report: &Report) -> bool {
-        self.expected.is_empty() || self.expected.values().any(|expected| expected.is_same_cluster(report))
+        self.expected.is_empty()
+            || self.expected.values().any(|expected| expected.cluster_id == report.cluster_id)
     }
 }
 
@@ -95,18 +88,6 @@ impl Report {
             cluster_id: message.cluster_id.clone(),
             members: members.filter(|id| !id.is_empty()).collect(),
         }
-    }
-
-    fn is_empty(&self) -> bool {
-        self.cluster_id.is_empty() && self.members.is_empty()
-    }
-
-    /// Older releases send no cluster id. Node ids are random, so a common member identifies the cluster instead.
-    fn is_same_cluster(&self, other: &Report) -> bool {
-        if self.cluster_id.is_empty() || other.cluster_id.is_empty() {
-            return self.shares_member(other);
-        }
-        self.cluster_id == other.cluster_id
     }
 
     fn shares_member(&self, other: &Report) -> bool {
@@ -137,14 +118,11 @@ mod tests {
     }
 
     #[test]
-    fn clusters_are_compared_by_id_or_else_by_members() {
+    fn clusters_are_compared_by_id() {
         for (ours, theirs, members, is_accepted) in [
             ("a", "a", &[][..], true),
             ("a", "b", &["2"][..], false),
-            ("a", "", &["2"][..], true),
-            ("", "a", &["2"][..], true),
-            ("", "", &["2", "3"][..], true),
-            ("", "", &["3"][..], false),
+            ("a", "", &["2"][..], false),
             ("a", "", &[][..], false),
         ] {
             for configured in [Up, Down] {
@@ -174,12 +152,5 @@ mod tests {
             assert!(check.accept(&address("n2"), &message("old", &["1", "2"]), Up));
             assert_eq!(check.accept(&address("n2"), &message("new", &members), configured), is_accepted);
         }
-    }
-
-    #[test]
-    fn servers_without_an_id_are_followed_while_all_members_are_replaced() {
-        let mut check = expecting("");
-        assert!(check.accept(&address("n3"), &message("", &["2", "3"]), Down));
-        assert!(check.accept(&address("n4"), &message("", &["3", "4"]), Down));
     }
 }

@@ -246,24 +246,6 @@ impl FailStore {
         (segment.unsynced, segment.broken) = (true, false);
         sync_directory(&segment.path)
     }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub fn forget(&mut self, numbers: impl IntoIterator<Item = u64>) -> Result<(), FailStoreError> {
-        self.remove(numbers)
-    }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub fn forget_through(&mut self, number: u64) -> Result<(), FailStoreError> {
-        self.remove_through(number)
-    }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub fn look(directory: &Path) -> Result<BTreeMap<u64, Bytes>, FailStoreError> {
-        FailStore::read_records(directory)
-    }
 }
 
 impl Segment {

@@ -355,24 +355,6 @@ impl ClusterConnection {
             }
         });
     }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub async fn asked(&self) -> Target {
-        self.configured_target().await
-    }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub fn broken(&self, target: &Target) {
-        self.report_broken(target);
-    }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub async fn refused(&self) -> RpcError {
-        self.rejection().await
-    }
 }
 
 impl State {

@@ -18,8 +18,6 @@ mod linux;
 #[cfg(feature = "cli")]
 mod log_filter;
 pub mod log_queue;
-#[cfg(feature = "cli")]
-mod old_log_targets;
 pub mod permissions;
 mod process_json;
 mod runtime;
@@ -42,8 +40,6 @@ pub use directory_lock::DirectoryLock;
 pub use fd_budget::FileShares;
 #[cfg(feature = "cli")]
 pub use log_filter::{LogFilter, LogFilterStatus};
-#[cfg(feature = "cli")]
-pub use old_log_targets::translate_log_filter;
 pub use runtime::runtime;
 
 /// A sample of a process's resource usage.
@@ -192,12 +188,6 @@ impl Probe {
                 load,
             },
         }
-    }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub fn look(&self) -> ProcessInfo {
-        self.sample()
     }
 }
 

@@ -11,8 +11,6 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing_subscriber::EnvFilter;
 
-use super::translate_log_filter;
-
 /// The maximum length of a filter that is set at run time.
 const BYTES_MAX: usize = 1_000;
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
@@ -123,7 +121,7 @@ impl LogFilter {
             return;
         }
         changed.to = None;
-        (self.reload)(EnvFilter::new(translate_log_filter(&self.configured)));
+        (self.reload)(EnvFilter::new(&self.configured));
         drop(changed);
         raftsman_log::info!(filter = self.configured, "restored the configured log filter");
     }
@@ -146,7 +144,7 @@ fn parse(filter: &str) -> Result<EnvFilter, String> {
     }
     EnvFilter::builder()
         .with_regex(false)
-        .parse(translate_log_filter(filter))
+        .parse(filter)
         .or_else(|error| wrong(&format!("is invalid: {error}")))
 }
 
@@ -192,14 +190,6 @@ mod tests {
         log.restore();
         assert_eq!(*seen.lock(), ["warn", "info"]);
         assert_eq!(log.status().filter, "info");
-    }
-
-    #[tokio::test]
-    async fn old_module_path_is_translated_but_shown_as_typed() {
-        let (log, seen) = log();
-        log.change("raftsman::link=debug", Duration::from_secs(60)).unwrap();
-        assert!(seen.lock()[0].contains("raftsman::connection=debug"));
-        assert_eq!(log.status().filter, "raftsman::link=debug");
     }
 
     #[test]

@@ -211,8 +211,7 @@ impl JobContext {
         self.push.retries
     }
 
-    /// Returns how many retries remain if this execution fails, so 0 means that a failure ends the run. It is `None` if the
-    /// JobTracker is older than 0.1.3.
+    /// Returns how many retries remain if this execution fails, so 0 means that a failure ends the run.
     pub fn retries_left(&self) -> Option<u32> {
         self.push.retries_left
     }
@@ -298,8 +297,7 @@ impl JobContext {
         self.progress_with_message(done, total, String::new());
     }
 
-    /// Like [`JobContext::progress`], with a short text about the current work. The text is cut after 256 bytes, and omitted
-    /// until the cluster is at version 0.1.3.
+    /// Like [`JobContext::progress`], with a short text about the current work. The text is cut after 256 bytes.
     pub fn progress_with_message(&self, done: u64, total: u64, message: impl Into<String>) {
         *self.stop.progress.lock() = (done, total);
         let execution = self.push.execution;

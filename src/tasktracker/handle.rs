@@ -126,10 +126,4 @@ impl TaskTrackerHandle {
         self.requests.send(ControlRequest::GetState(reply)).await.map_err(|_| HandleError::Gone)?;
         response.await.map_err(|_| HandleError::Gone)
     }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub async fn set_slots(&self, slots: u32) -> Result<(), HandleError> {
-        self.set_concurrency(slots).await
-    }
 }

@@ -1,7 +1,7 @@
 //! The metadata that a job receives about its execution, as environment variables (shell runner) or headers
 //! (HTTP runner). A test checks that docs/reference/workers.md shows the same table.
 //!
-//! Released names never change. A field that has no value for a job is omitted. Params are not in the table,
+//! The names never change, because jobs read them. A field that has no value for a job is omitted. Params are not in the table,
 //! because the submitter chooses their names.
 
 use raftsman_domain::Timestamp;

@@ -150,7 +150,6 @@ impl<P: Payload, R: JobRunner<P>> TypedRunner<P, R> {
         if self.settings.enforce_at_most_once.load(Ordering::Relaxed) {
             return context.at_most_once().await;
         }
-        // An older JobTracker does not say whether the job has the option.
         if context.push.at_most_once == Some(false) {
             context.biz_logger().warn(
                 "the job is defined as at most once, but was submitted without that option and can start again; to protect \

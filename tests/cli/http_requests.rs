@@ -157,30 +157,12 @@ fn retry_of_a_failed_job_advises_the_command_that_keeps_the_call_id() {
 }
 
 #[test]
-fn call_with_expectations_waits_for_a_worker_that_knows_them() {
+fn call_with_expectations_runs_on_the_advised_worker() {
     let (receiver, dev) = (Receiver::start(), DevCluster::start());
-    // Like a worker of an older release, this one names the kind without offering the label.
-    let line = "tasktracker run -g calls --runner shell --command cat --kind raftsman.http";
-    let _old = Process::spawn("old worker", &mut dev.command(&words(line)));
     let submit = |status: u16| format!("job submit -g calls --http {}/{status}", receiver.origin);
-    dev.ok(&format!("{} --wait", submit(200)));
-    let (_, _, warning) =
-        dev.run_line(&format!("{} --task-id a --expect-body done --log-response", submit(200)));
-    assert!(warning.contains("0.1.3 or later"), "{warning}");
-    let file = tempfile::NamedTempFile::with_suffix(".yaml").unwrap();
-    for (fields, is_warned) in [("", false), (", log_response: true", true)] {
-        let job = format!(
-            "{{name: b, group: calls, cron: '0 0 1 1 *', http: {{url: '{}/200'{fields}}}}}",
-            receiver.origin
-        );
-        std::fs::write(&file, format!("jobs: [{job}]")).unwrap();
-        let (code, _, stderr) = dev.run(&["apply", "-f", file.path().to_str().unwrap()]);
-        assert_eq!((code, stderr.contains("0.1.3 or later")), (0, is_warned), "{stderr}");
-    }
-    dev.ok(&format!("{} --wait", submit(200)));
+    dev.ok(&format!("{} --task-id a --expect-body done --log-response", submit(200)));
     let (_, explanation, _) = dev.run_line("job explain -g calls --task-id a");
     let command = format!("tasktracker run -g calls --allow-url {}/", receiver.origin);
-    assert!(explanation.contains("waits for a worker that knows retry_statuses"), "{explanation}");
     assert!(explanation.contains(&format!("`raftsman {command}`")), "{explanation}");
     let _new = Process::spawn("advised worker", &mut dev.command(&words(&command)));
     assert_eq!(dev.ok("job wait -g calls --task-id a --raw"), "done");

@@ -103,7 +103,7 @@ const IMPURE_CRATES: &[&str] =
 const RESTRICTED_CRATES: &[(&str, &[&str])] = &[
     ("openraft", &["raft", "storage"]),
     ("rocksdb", &["storage"]),
-    // Other crates log through `raftsman_log`, which keeps the released log targets.
+    // Other crates log through `raftsman_log`, which sets the public log targets.
     ("tracing", &["log", "raft", "tasktracker"]),
     ("saphyr_parser", &["cli"]),
     ("bincode", &["state_machine"]),
@@ -122,7 +122,7 @@ const RESTRICTED_CRATES: &[(&str, &[&str])] = &[
 ];
 
 /// The files that may import anything.
-const EXEMPT_FILES: &[&str] = &["lib.rs", "main.rs", "compat.rs"];
+const EXEMPT_FILES: &[&str] = &["lib.rs", "main.rs"];
 
 const TOP_LEVEL_FOLDERS_MAX: usize = 20;
 /// The aim is about 20 source files directly in a folder, not counting `mod.rs` and `lib.rs`.
@@ -222,7 +222,7 @@ fn permitted_code_is_accepted() {
         ),
         ("domain/a.rs", "let cron = my_tokio::a(); b::cron::c();"),
         ("storage/a.rs", "use rocksdb::DB;"),
-        ("compat.rs", "pub use crate::state_machine as machine;"),
+        ("lib.rs", "pub use raftsman_state_machine as state_machine;"),
     ] {
         assert_eq!(violations_of(file, code), [""; 0], "{code}");
     }

@@ -1,12 +1,10 @@
-//! Checks the repository itself: its layers, documentation, monitoring files and released Rust names.
+//! Checks the repository itself: its layers, documentation and monitoring files.
 
 mod architecture;
 mod ci;
 mod deployment_files;
 mod docs;
 mod monitoring;
-mod old_names;
-mod old_names_page;
 mod planted_bugs;
 mod test_features;
 mod version;

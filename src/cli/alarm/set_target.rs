@@ -120,13 +120,6 @@ impl SetTarget {
             idempotency: new_idempotency(),
         };
         let client = global.connect.client().await?;
-        // An older JobTracker would ignore `reports`, and would take a new type for a missing one.
-        if self.reports
-            || matches!(self.target_type, TargetType::Teams | TargetType::Discord | TargetType::Telegram)
-        {
-            let feature = if self.reports { "--reports" } else { "Teams, Discord and Telegram targets" };
-            client.require_feature_level(raftsman_domain::level::URL_JOBS, feature).await?;
-        }
         let call = async |via, request| AlarmServiceClient::new(via).set_target(request).await;
         let response = client.call(request, call).await?;
         print_result(global, &response, &self.target, if response.created { "created" } else { "updated" })

@@ -6,7 +6,6 @@ mod weekend;
 use clap::Subcommand;
 use jiff::civil::Date;
 use raftsman_client::{CallChannel, ClientError, JobClient};
-use raftsman_domain::level;
 use raftsman_protocol::pb;
 use raftsman_protocol::pb::calendar_service_client::CalendarServiceClient;
 use serde_json::{Value, json};
@@ -88,19 +87,12 @@ impl CalendarArgs {
                     ..Default::default()
                 };
                 let call = async |via, request| calendars(via).delete_calendar(request).await;
-                connect(global).await?.call(request, call).await?;
+                global.connect.client().await?.call(request, call).await?;
                 print_stderr(format_args!("deleted calendar {name}"));
                 Ok(())
             }
         }
     }
-}
-
-/// Connects to a cluster that supports calendars. An older JobTracker would ignore the calendar of a request.
-pub(super) async fn connect(global: &GlobalOptions) -> Result<JobClient, Failure> {
-    let client = global.connect.client().await?;
-    client.require_feature_level(level::GATES, "calendars").await?;
-    Ok(client)
 }
 
 pub(super) fn calendars(via: CallChannel) -> CalendarServiceClient<CallChannel> {
@@ -115,13 +107,13 @@ async fn get(client: &JobClient, name: &str) -> Result<pb::Calendar, ClientError
 
 async fn list(global: &GlobalOptions) -> CommandResult {
     let call = async |via, request| calendars(via).list_calendars(request).await;
-    let listed = connect(global).await?.read(pb::ListCalendarsRequest::default(), call).await?;
+    let listed = global.connect.client().await?.read(pb::ListCalendarsRequest::default(), call).await?;
     let rows: Vec<Row> = listed.calendars.iter().map(calendar_row).collect();
     Ok(global.output().print(Shape::Many, &CALENDAR_COLUMNS, &rows)?)
 }
 
 async fn show(global: &GlobalOptions, name: &str) -> CommandResult {
-    let calendar = get(&connect(global).await?, name).await?;
+    let calendar = get(&global.connect.client().await?, name).await?;
     if !matches!(global.output, Format::Table | Format::Wide) {
         let mut row = calendar_row(&calendar);
         row.json["days"] = calendar.days.iter().map(day_json).collect();
@@ -143,7 +135,7 @@ async fn show_month(global: &GlobalOptions, name: String, month: String) -> Comm
     }
     let request = pb::GetCalendarMonthRequest { name, month, consistency: 0 };
     let call = async |via, request| calendars(via).get_calendar_month(request).await;
-    let found = connect(global).await?.read(request, call).await?;
+    let found = global.connect.client().await?.read(request, call).await?;
     if found.truncated {
         warn("more than 100 jobs use this calendar; only the runs of 100 are shown");
     }

@@ -22,7 +22,7 @@ use super::super::common::output::{
     Column, Format, Row, Shape, column, counted, print_stderr, printable, warn,
 };
 use super::weekend::Weekend;
-use super::{calendars, connect, day_cells, day_json, get, summary};
+use super::{calendars, day_cells, day_json, get, summary};
 
 const STDIN: &str = "-";
 /// The number of names shown for each reason why events were not converted. `-o json` has all of them.
@@ -93,7 +93,7 @@ impl Set {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let today = today();
         let files = self.read_files(today)?;
-        let client = connect(global).await?;
+        let client = global.connect.client().await?;
         let existing = match get(&client, &self.name).await {
             Err(error) if error.reason() == Some(Reason::CalendarNotFound) => None,
             other => Some(other?),

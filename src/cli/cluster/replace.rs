@@ -222,16 +222,13 @@ fn check_no_other_promotion(
     }
 }
 
-/// Returns the audit records of membership changes, newest first. A cluster without an audit log has none.
+/// Returns the audit records of membership changes, newest first.
 async fn membership_changes(client: &JobClient) -> Result<Vec<pb::AuditRecord>, Failure> {
     let mut request = pb::ListAuditRequest { what: "cluster".into(), page_size: 1_000, ..Default::default() };
     let mut changes = Vec::new();
     loop {
         let call = async |via, request| AuditServiceClient::new(via).list_audit(request).await;
-        let page = match client.read(request.clone(), call).await {
-            Err(error) if error.reason() == Some(Reason::NodeBehind) => return Ok(changes),
-            page => page?,
-        };
+        let page = client.read(request.clone(), call).await?;
         changes.extend(
             page.records.into_iter().filter(|record| [ADD, PROMOTE, REMOVE].contains(&&*record.what)),
         );

@@ -12,7 +12,7 @@ pub(crate) enum CloseFailures {
 }
 
 impl CloseFailures {
-    /// The default stays unset, so that it needs no feature level.
+    /// The default stays unset, like that of a job that does not name the field.
     pub(crate) fn to_wire(self) -> Option<i32> {
         match self {
             CloseFailures::OnSuccess => Some(pb::CloseFailures::OnSuccess.into()),

@@ -57,13 +57,7 @@ pub(crate) struct ConnectOptions {
     #[arg(long, global = true, env = "RAFTSMAN_TOKEN_FILE", hide_env_values = true, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
     /// Time limit for each request, including retries
-    #[arg(
-        long = "request-timeout",
-        alias = "patience",
-        global = true,
-        default_value = "10s",
-        value_name = "DURATION"
-    )]
+    #[arg(long = "request-timeout", global = true, default_value = "10s", value_name = "DURATION")]
     pub(crate) request_timeout: Millis,
 }
 

@@ -52,7 +52,7 @@ pub(crate) fn improve_tip(error: &mut Error, command: &Command, typed: &[String]
     }
 }
 
-/// Suggests a synonym, or otherwise clap's similar names without the hidden aliases.
+/// Suggests a synonym, or otherwise clap's similar names.
 fn suggest_subcommands(error: &mut Error, root: &Command, typed: &[String]) {
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand).cloned() else { return };
     let parent = command_before(&word, root, typed);
@@ -65,7 +65,6 @@ fn suggest_subcommands(error: &mut Error, root: &Command, typed: &[String]) {
         Some(ContextValue::Strings(similar)) => similar,
         Some(_) | None => Vec::new(),
     };
-    names.retain(|name| is_visible(name));
     let mut synonyms = SYNONYMS.into_iter().filter(|words| words.contains(&word.as_str())).flatten();
     if let Some(synonym) = synonyms.find(|name| is_visible(name)) {
         names = vec![(*synonym).to_owned()];

@@ -1,10 +1,10 @@
 //! The JSON output of commands. Protocol messages are serialized by `protocol::json`, as in the HTTP API, so a
 //! new field needs no change here.
 //!
-//! `compat` contains every difference from the HTTP API: the names and values that scripts relied on before
+//! `cli_shape` contains every difference from the HTTP API: the names and values that scripts relied on before
 //! that API existed.
 
-mod compat;
+mod cli_shape;
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use raftsman_protocol::json::{Json, Object, PROTOCOL, write};
 use raftsman_protocol::{pb, read_duration, read_timestamp};
 use serde::Serialize;
 
-use compat::as_released;
+use cli_shape::in_cli_shape;
 
 /// A protocol message that commands print.
 pub(crate) trait Record: Message {
@@ -84,7 +84,7 @@ pub(crate) fn to_json<Printed: Record>(record: &Printed) -> JsonObject {
     let descriptor = descriptor.expect("a test checks that every record has a descriptor");
     let message = DynamicMessage::decode(descriptor, record.encode_to_vec().as_slice());
     let message = message.expect("the message was just encoded");
-    as_released(&message, write(&message))
+    in_cli_shape(&message, write(&message))
 }
 
 /// Formats a time as `2031-04-05T06:07:08.009Z`, or as an empty string if it is absent or out of range.
@@ -308,7 +308,7 @@ mod tests {
         let (mut tried, mut missing) = (0, Vec::new());
         for record in RECORDS {
             let descriptor = PROTOCOL.get_message_by_name(&format!("raftsman.v1.{record}")).expect(record);
-            let printed = |message| Json::from(as_released(&message, write(&message))).to_string();
+            let printed = |message| Json::from(in_cli_shape(&message, write(&message))).to_string();
             for (field, with, without) in pairs(&descriptor) {
                 tried += 1;
                 if printed(with) == printed(without) {

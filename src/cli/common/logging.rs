@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use clap::ValueEnum;
 use raftsman_domain::redact_tokens;
 use raftsman_log::tracing::{Event, Level, Subscriber};
-use raftsman_platform::{LogFilter, log_queue, translate_log_filter};
+use raftsman_platform::{LogFilter, log_queue};
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
@@ -30,7 +30,7 @@ pub(crate) enum LogStyle {
 /// Fails if the filter is invalid.
 pub(crate) fn start(style: LogStyle, filter: &str) -> anyhow::Result<()> {
     let configured = std::env::var("RAFTSMAN_LOG").unwrap_or_else(|_| filter.to_owned());
-    let filter = EnvFilter::try_new(translate_log_filter(&configured)).map_err(|error| {
+    let filter = EnvFilter::try_new(&configured).map_err(|error| {
         anyhow::anyhow!(
             "invalid log filter {configured:?}: {error}; expected a filter such as \
              info,raftsman=debug"

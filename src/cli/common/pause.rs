@@ -1,7 +1,5 @@
 //! What the commands that pause or suspend share: the flags for an end, the author's name, and the wording of a pause.
 
-use raftsman_client::JobClient;
-use raftsman_domain::level::V0_1_3;
 use raftsman_domain::{Clock, Millis, SystemClock};
 use raftsman_protocol::pb::pause_end::End;
 use raftsman_protocol::{duration, pb, timestamp};
@@ -31,7 +29,7 @@ impl PauseEndFlags {
     ///
     /// # Errors
     /// Fails if the end is not in the future, or if the cluster would ignore it.
-    pub(crate) async fn resolve(self, client: &JobClient) -> Result<Option<pb::PauseEnd>, Failure> {
+    pub(crate) fn resolve(self) -> Result<Option<pb::PauseEnd>, Failure> {
         let end = match (self.resume_after, self.resume_at) {
             (None, None) => return Ok(None),
             (Some(after), _) if after.is_zero() => {
@@ -49,7 +47,6 @@ impl PauseEndFlags {
                 End::Time(timestamp(until))
             }
         };
-        client.require_feature_level(V0_1_3, "--for and --until").await?;
         Ok(Some(pb::PauseEnd { end: Some(end) }))
     }
 
@@ -57,8 +54,8 @@ impl PauseEndFlags {
     ///
     /// # Errors
     /// The same.
-    pub(crate) async fn resolve_to_time(self, client: &JobClient) -> Result<Option<pb::PauseEnd>, Failure> {
-        Ok(self.resolve(client).await?.map(|end| match end.end {
+    pub(crate) fn resolve_to_time(self) -> Result<Option<pb::PauseEnd>, Failure> {
+        Ok(self.resolve()?.map(|end| match end.end {
             Some(End::After(after)) => {
                 pb::PauseEnd { end: Some(End::Time(timestamp(SystemClock.wall() + json::millis(after)))) }
             }

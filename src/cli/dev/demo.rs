@@ -7,7 +7,7 @@ use raftsman_domain::Millis;
 use raftsman_domain::workflow::WORKFLOW_KIND;
 use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::pb::access_service_client::AccessServiceClient;
-use raftsman_protocol::{Reason, duration, pb};
+use raftsman_protocol::{duration, pb};
 
 use crate::common::failure::CommandResult;
 use crate::common::output::print_stdout;
@@ -36,11 +36,7 @@ pub(super) async fn start(client: &JobClient, tracker: &JobTracker) -> CommandRe
         )
         .await?;
     for job in [settlement(), gated_export()] {
-        match client.submit_job(job).await {
-            // A persistent data directory may come from a release that does not support workflows or gates.
-            Err(error) if error.reason() != Some(Reason::NodeBehind) => return Err(error.into()),
-            Ok(_) | Err(_) => {}
-        }
+        client.submit_job(job).await?;
     }
     create_token(client).await;
     tracker.begin_series().await;
@@ -65,7 +61,7 @@ async fn create_token(client: &JobClient) {
         ..Default::default()
     };
     let call = async |via, request| AccessServiceClient::new(via).create_token(request).await;
-    // A persistent data directory may come from a release that does not support tokens.
+    // The demo is useful without the token.
     if let Err(error) = client.call(request, call).await {
         raftsman_log::debug!(%error, "cannot create the demo token");
     }

@@ -1,7 +1,7 @@
 //! Findings on what operators have paused, suspended or silenced. A pause is deliberate, so it is open and fails no check.
 
 use raftsman_client::ClientError;
-use raftsman_protocol::{Reason, pb};
+use raftsman_protocol::pb;
 
 use super::Finding;
 use crate::common::json;
@@ -24,11 +24,6 @@ pub(super) fn findings(
 ) -> Vec<Finding> {
     let listed = match response {
         Ok(listed) => listed,
-        Err(ClientError::Refused(error) | ClientError::NotDone(error))
-            if error.reason == Reason::Unsupported =>
-        {
-            return Vec::new();
-        }
         Err(error) => return vec![Finding::open("pause", format!("cannot read the pauses: {error}"))],
     };
     let finding = |subject: &str, what: &str, hold: &pb::Hold, command: &str| {

@@ -1,7 +1,7 @@
 //! Findings on jobs that need a person, as the server reports them.
 
 use raftsman_client::ClientError;
-use raftsman_protocol::{Reason, pb};
+use raftsman_protocol::pb;
 
 use super::Finding;
 use crate::job::problems::description;
@@ -24,11 +24,6 @@ pub(super) fn unserved_groups(problems: &[pb::Problem]) -> Vec<Finding> {
 pub(super) fn findings(response: Result<pb::ListProblemsResponse, ClientError>) -> Vec<Finding> {
     let mut listed = match response {
         Ok(listed) => listed,
-        Err(ClientError::Refused(error) | ClientError::NotDone(error))
-            if error.reason == Reason::Unsupported =>
-        {
-            return Vec::new();
-        }
         Err(error) => {
             let found = format!("cannot read the problems of jobs: {error}");
             return vec![Finding::failed("jobs", "", found, "run `raftsman job problems`")];

@@ -39,7 +39,7 @@ pub(super) async fn findings(nodes: Vec<(String, GrpcChannel)>) -> Vec<Finding> 
                 let found = format!("the check failed: {}", status.message());
                 findings.push(Finding::failed(CHECK, &node, found, "check its release and its log"));
             }
-            // The token may not make the call, or the release does not have it.
+            // The token may not make the call.
             Err(_) => {}
         }
     }

@@ -6,23 +6,16 @@ pub(super) mod text;
 
 use clap::Subcommand;
 use raftsman_client::{ClientError, JobClient};
-use raftsman_protocol::gate::{BREAKERS, BREAKERS_LEVEL, declares_breaker, uses_gate_fields};
 use raftsman_protocol::pb;
-use raftsman_protocol::workflow::{STEP_OPTIONS, STEP_OPTIONS_LEVEL, uses_step_options};
 
 use super::GlobalOptions;
 use super::common::connect::{gates, new_idempotency};
-use super::common::failure::{CommandResult, Failure};
+use super::common::failure::CommandResult;
 use super::common::json::{JsonObject, to_json};
 use super::common::output::{Row, Shape, column, print_stderr};
 use super::job::NODE_GROUP_DEFAULT;
 
 pub(super) use set::{probe_range, rate};
-
-/// The feature level of gates, debounce, calendars, start times, end times and spread.
-pub(super) const GATES_LEVEL: u32 = raftsman_domain::level::GATES;
-/// How errors name the job fields of [`GATES_LEVEL`].
-pub(super) const JOB_FIELDS: &str = "a job's gate, debounce, calendar, start time, end time and spread";
 
 /// Limit the concurrency, order and rate of jobs by key
 #[derive(Debug, clap::Args)]
@@ -82,38 +75,6 @@ struct GateRef {
     node_group: String,
 }
 
-/// Fails if the cluster would drop a field of `job` that needs [`GATES_LEVEL`] or a later one.
-pub(super) async fn require_job_support(client: &JobClient, job: &pb::Job) -> CommandResult {
-    if job.closes_failures_on_success() {
-        client.require_feature_level(raftsman_domain::level::V0_1_3, "close_failures").await?;
-    }
-    if declares_breaker(job) {
-        client.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
-    }
-    if job.uses_level_18_fields() {
-        client.require_feature_level(pb::Job::LEVEL_18, pb::Job::LEVEL_18_FIELDS).await?;
-    }
-    if job.uses_checkpoint_fields() {
-        client.require_feature_level(pb::Job::CHECKPOINTS_LEVEL, pb::Job::CHECKPOINT_FIELDS).await?;
-    }
-    if job.uses_health_fields() {
-        client.require_feature_level(pb::Job::HEALTH_LEVEL, pb::Job::HEALTH_FIELDS).await?;
-    }
-    if job.on_demand() {
-        client.require_feature_level(ON_DEMAND_LEVEL, "on-demand jobs").await?;
-    }
-    if uses_step_options(&job.steps) {
-        client.require_feature_level(STEP_OPTIONS_LEVEL, STEP_OPTIONS).await?;
-    }
-    if !uses_gate_fields(job) {
-        return Ok(());
-    }
-    Ok(client.require_feature_level(GATES_LEVEL, JOB_FIELDS).await?)
-}
-
-/// The feature level of on-demand jobs.
-pub(crate) const ON_DEMAND_LEVEL: u32 = raftsman_domain::level::COMPOSITION;
-
 impl GateCommand {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         match self.subcommand {
@@ -141,14 +102,7 @@ async fn release(
     gate: &GateRef,
     request: pb::ReleaseGateKeyRequest,
 ) -> CommandResult {
-    let client = connect(global).await?;
-    // An older JobTracker would ignore these fields and lift the halt.
-    if !request.halted_by_run_id.is_empty() {
-        client.require_feature_level(raftsman_domain::level::URL_JOBS, "--halted-by").await?;
-    }
-    if request.breaker {
-        client.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
-    }
+    let client = global.connect.client().await?;
     let (key, is_reset) = (request.key.clone(), request.breaker);
     let (state, outcome) = if is_reset { ("tripped", "RESET") } else { ("halted", "RELEASED") };
     let response =
@@ -164,7 +118,7 @@ async fn release(
 }
 
 async fn delete(global: &GlobalOptions, gate: &GateRef) -> CommandResult {
-    let client = connect(global).await?;
+    let client = global.connect.client().await?;
     let request = pb::DeleteGateRequest {
         node_group: gate.node_group.clone(),
         name: gate.name.clone(),
@@ -173,13 +127,6 @@ async fn delete(global: &GlobalOptions, gate: &GateRef) -> CommandResult {
     };
     let response = client.call(request, async |via, request| gates(via).delete_gate(request).await).await?;
     gate.print_outcome(global, "DELETED", to_json(&response))
-}
-
-/// Connects to a cluster that has gates. An older JobTracker would only answer that it does not know the call.
-async fn connect(global: &GlobalOptions) -> Result<JobClient, Failure> {
-    let client = global.connect.client().await?;
-    client.require_feature_level(GATES_LEVEL, "gates").await?;
-    Ok(client)
 }
 
 impl GateRef {

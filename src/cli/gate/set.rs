@@ -3,11 +3,10 @@
 use clap::ValueEnum;
 use raftsman_client::JobClient;
 use raftsman_domain::{Millis, Rate};
-use raftsman_protocol::gate::{BREAKERS, BREAKERS_LEVEL};
 use raftsman_protocol::{Reason, duration, pb};
 
+use super::GateRef;
 use super::text::{limits_text, override_text};
-use super::{GateRef, connect};
 use crate::GlobalOptions;
 use crate::common::connect::{gates, new_idempotency};
 use crate::common::failure::{CommandResult, Failure};
@@ -148,7 +147,7 @@ pub(crate) fn probe_range(text: &str) -> Result<(Millis, Millis), String> {
 impl Set {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         self.check()?;
-        let client = connect(global).await?;
+        let client = global.connect.client().await?;
         match &self.key {
             Some(key) => self.set_key(global, &client, key).await,
             None => self.set_gate(global, &client).await,
@@ -195,13 +194,9 @@ impl Set {
             Err(error) => return Err(error.into()),
         };
         let limits = self.gate_limits(current.limits.unwrap_or_default());
-        if let Some(breaker) = limits.breaker {
-            if breaker.failures.is_none() {
-                let problem =
-                    "is required with --probe and --give-up-after, because the gate has no breaker yet";
-                return Err(Failure::usage("--breaker", problem));
-            }
-            client.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
+        if limits.breaker.is_some_and(|breaker| breaker.failures.is_none()) {
+            let problem = "is required with --probe and --give-up-after, because the gate has no breaker yet";
+            return Err(Failure::usage("--breaker", problem));
         }
         let summary = limits_text(&limits);
         let request = pb::SetGateRequest {

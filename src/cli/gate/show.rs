@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use raftsman_protocol::pb;
 
+use super::GateRef;
 use super::text::{limits_text, override_text, trip_text};
-use super::{GateRef, connect};
 use crate::GlobalOptions;
 use crate::common::connect::gates;
 use crate::common::failure::CommandResult;
@@ -74,7 +74,7 @@ const KEY_COLUMNS: [Column; 9] = [
 
 impl List {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
-        let client = connect(global).await?;
+        let client = global.connect.client().await?;
         let request =
             pb::ListGatesRequest { node_group: self.node_group.unwrap_or_default(), consistency: 0 };
         let listed = client.read(request, async |via, request| gates(via).list_gates(request).await).await?;
@@ -85,7 +85,7 @@ impl List {
 
 impl Show {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
-        let client = connect(global).await?;
+        let client = global.connect.client().await?;
         let found = self.gate.get(&client, self.key, self.limit).await?;
         let (output, gate) = (global.output(), found.gate.clone().unwrap_or_default());
         output.print(Shape::One, &GATE_COLUMNS, &[Row { json: to_json(&found), ..gate_row(&gate) }])?;

@@ -130,9 +130,7 @@ impl Import {
                            which `timedatectl` shows there";
             return Err(Failure::usage("--time-zone", problem));
         }
-        let now = SystemClock.wall();
-        let without_spread = plan(&files, &options, now);
-        let plan = plan(&files, &Options { use_spread: true, ..options }, now);
+        let plan = plan(&files, &options, SystemClock.wall());
         if plan.entries.is_empty() {
             warnings.iter().for_each(warn);
             return Err(anyhow::anyhow!("no line schedules a command; pass a crontab that has jobs").into());
@@ -143,7 +141,6 @@ impl Import {
         });
         let read_as = read_as.collect();
         let report = Report::new(CRON, plan, read_as, self.dry_run).with_warnings(warnings).of_crontab();
-        let report = report.with_untimed_plan(without_spread, None);
         execute(global, report, &self.files, self.report.as_deref(), &self.shared).await
     }
 

@@ -68,8 +68,7 @@ pub(super) struct Import {
     /// Execute each run on one TaskTracker, even if the job ran on several nodes at once
     #[arg(long)]
     one_node: bool,
-    /// Import only plain jobs, as for a cluster below feature level 9: no steps, broadcasts, labels, sticky keys,
-    /// or start and end times
+    /// Import only plain jobs: no steps, broadcasts, labels, sticky keys, or start and end times
     #[arg(long)]
     without_workflows: bool,
     /// Delay before a retry
@@ -105,17 +104,13 @@ impl Import {
             use_http_jobs: self.http_jobs,
         };
         let now = SystemClock.wall();
-        let plans = |options: &Options| {
-            let workflows = (!self.without_workflows).then(|| plan_workflows(&files, options, now));
-            (plan(&files, options, now), workflows)
-        };
-        let (plan, workflows) = plans(&options);
-        let (untimed, untimed_workflows) = plans(&Options { use_start_and_end: false, ..options });
+        let plan = plan(&files, &options, now);
+        let workflows = (!self.without_workflows).then(|| plan_workflows(&files, &options, now));
         let file = |(name, jobs): &FileJobs| -> Value {
             json!({ "file": name.as_ref(), "table": "jobs", "rows": jobs.len(), "assumed": [] })
         };
         let report = Report::new(DKRON, plan, files.iter().map(file).collect(), self.dry_run);
-        let report = report.with_workflows(workflows).with_untimed_plan(untimed, untimed_workflows);
+        let report = report.with_workflows(workflows);
         execute(global, report, &self.files, self.report.as_deref(), &self.shared).await
     }
 }

@@ -6,17 +6,16 @@ use std::path::{Path, PathBuf};
 use futures_util::StreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
 use raftsman_client::{ClientError, JobClient, JobRef};
-use raftsman_domain::{Clock, SystemClock, Timestamp, level};
+use raftsman_domain::{Clock, SystemClock, Timestamp};
 use raftsman_import::{ImportedJob, Note, Reason};
 use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
 use super::super::common::connect::jobs;
 use super::super::common::failure::{CommandResult, Failure};
-use super::super::common::output::{counted, print_stderr, warn};
+use super::super::common::output::{counted, print_stderr};
 use super::deleted::{Attempt, EarlierJob, check_earlier};
 use super::difference::read_difference;
-use super::feature_level::fit_to_cluster;
 use super::job_file::JobFileFlags;
 use super::preview::preview;
 use super::report::{JobOutcome, Report};
@@ -118,9 +117,7 @@ fn write(path: &Path, report: &Report) -> CommandResult {
 /// are awaited so that the report includes them.
 async fn submit(global: &GlobalOptions, report: &mut Report) -> CommandResult {
     let client = &global.connect.client().await?;
-    fit_to_cluster(client, report).await?;
-    let mut planned = report.planned_jobs();
-    drop_unsupported_descriptions(client, &mut planned).await?;
+    let planned = report.planned_jobs();
     let bar = progress_bar(planned.len());
     let (unavailable, origin) = (&Cell::new(false), report.origin().name);
     let mut results = futures_util::stream::iter(planned)
@@ -142,26 +139,6 @@ async fn submit(global: &GlobalOptions, report: &mut Report) -> CommandResult {
     }
     bar.finish_and_clear();
     failed.map_or(Ok(()), |error| Err(error.into()))
-}
-
-/// Removes the descriptions if the cluster cannot store them yet. Only jobs from crontabs have any.
-async fn drop_unsupported_descriptions(
-    client: &JobClient,
-    planned: &mut [(usize, ImportedJob)],
-) -> Result<(), ClientError> {
-    if planned.iter().all(|(_, planned)| planned.job.description.is_empty()) {
-        return Ok(());
-    }
-    match client.require_feature_level(level::JOB_SETS, "descriptions").await {
-        Err(error) if error.reason() == Some(raftsman_protocol::Reason::NodeBehind) => {
-            warn(
-                "the cluster's feature level is too low for descriptions, so the jobs are imported without them",
-            );
-            planned.iter_mut().for_each(|(_, planned)| planned.job.description.clear());
-            Ok(())
-        }
-        other => other,
-    }
 }
 
 /// Creates a progress bar on stderr. It is hidden if stderr is not a terminal.

@@ -6,7 +6,6 @@ mod deleted;
 mod difference;
 mod dkron;
 mod execute;
-mod feature_level;
 mod file;
 mod job_file;
 mod lts;

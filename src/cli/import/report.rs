@@ -6,7 +6,6 @@ use std::io;
 
 use raftsman_domain::{Clock, SystemClock};
 use raftsman_import::{Disposition, Entry, ImportedJob, Note, Plan, Reason, Topic, WorkflowPlan};
-use raftsman_protocol::workflow::uses_workflow_fields;
 use serde_json::{Value, json};
 
 use super::super::GlobalOptions;
@@ -46,10 +45,6 @@ pub(super) struct Origin {
 pub(super) struct Report {
     origin: Origin,
     plan: Plan,
-    /// The plan for a cluster without workflows, if `plan` may use them.
-    plain_plan: Option<Plan>,
-    /// The plans for a cluster without start times, end times and spread, if `plan` may use them.
-    untimed_plans: Option<(Plan, Option<WorkflowPlan>)>,
     /// For each row that runs as a step, the rows of its workflows.
     workflows_by_step: BTreeMap<usize, BTreeSet<usize>>,
     /// The files, and how they were read.
@@ -57,15 +52,10 @@ pub(super) struct Report {
     /// Problems of the import as a whole.
     warnings: Vec<String>,
     dry_run: bool,
-    is_at_most_once: bool,
     is_crontab: bool,
     /// The outcomes take the cluster's jobs into account. False for a job file, and for a dry run that could not read them.
     cluster_checked: bool,
     outcomes: BTreeMap<usize, JobOutcome>,
-}
-
-fn is_on_demand(disposition: &Disposition) -> bool {
-    matches!(disposition, Disposition::Import(planned) if planned.job.on_demand())
 }
 
 /// The outcome codes of the report. They are stable.
@@ -78,12 +68,6 @@ const LEFT: &str = "LEFT";
 
 const MISSING_WARNING: &str = "some jobs of an earlier import no longer exist and were not imported again; to import deleted jobs \
                                again, use a token that may read the audit log";
-
-const PLAIN_JOBS_WARNING: &str = "the cluster's feature level is below 9, so child jobs, broadcasts and sticky routing are not \
-                                  converted; run `raftsman cluster finish-upgrade` first to keep them";
-
-const UNTIMED_WARNING: &str = "the cluster's feature level is below 10, so start times, end times and random delays are not \
-                               converted; run `raftsman cluster finish-upgrade` first to keep them";
 
 /// The outcome of one row, as the report shows it.
 struct RowOutcome<'a> {
@@ -112,13 +96,10 @@ impl Report {
         Report {
             origin,
             plan,
-            plain_plan: None,
-            untimed_plans: None,
             workflows_by_step: BTreeMap::new(),
             files,
             warnings: Vec::new(),
             dry_run,
-            is_at_most_once: false,
             is_crontab: false,
             cluster_checked: !dry_run,
             outcomes: BTreeMap::new(),
@@ -136,111 +117,15 @@ impl Report {
 
     /// Prefers `workflows`, a plan for the same rows, to the plan with plain jobs.
     pub(super) fn with_workflows(mut self, workflows: Option<WorkflowPlan>) -> Report {
-        self.prefer(workflows);
+        if let Some(WorkflowPlan { plan, workflows_by_step }) = workflows {
+            (self.plan, self.workflows_by_step) = (plan, workflows_by_step);
+        }
         self
     }
 
-    fn prefer(&mut self, workflows: Option<WorkflowPlan>) {
-        if let Some(WorkflowPlan { plan, workflows_by_step }) = workflows {
-            self.plain_plan = Some(std::mem::replace(&mut self.plan, plan));
-            self.workflows_by_step = workflows_by_step;
-        }
-    }
-
-    /// Adds the plans for the same rows that use no start time, end time or spread.
-    pub(super) fn with_untimed_plan(self, plan: Plan, workflows: Option<WorkflowPlan>) -> Report {
-        Report { untimed_plans: Some((plan, workflows)), ..self }
-    }
-
-    /// Applies `--at-most-once`. The fallback plans stay as they are, because a cluster that needs them is rejected.
+    /// Applies `--at-most-once`.
     pub(super) fn make_at_most_once(&mut self) {
         self.plan.make_at_most_once();
-        self.is_at_most_once = true;
-    }
-
-    pub(super) fn is_at_most_once(&self) -> bool {
-        self.is_at_most_once
-    }
-
-    /// Returns whether any job has `close_failures: on_success`.
-    pub(super) fn closes_failures_on_success(&self) -> bool {
-        self.plan.entries.iter().any(|entry| {
-            matches!(&entry.disposition, Disposition::Import(planned) if planned.job.closes_failures_on_success())
-        })
-    }
-
-    /// Returns whether the runs of any job send reports.
-    pub(super) fn sends_reports(&self) -> bool {
-        let mut entries = self.plan.entries.iter();
-        entries.any(
-            |entry| matches!(&entry.disposition, Disposition::Import(planned) if planned.job.sends_reports()),
-        )
-    }
-
-    pub(super) fn calls_urls(&self) -> bool {
-        self.plan.entries.iter().any(
-            |entry| matches!(&entry.disposition, Disposition::Import(planned) if planned.job.calls_url()),
-        )
-    }
-
-    /// Returns whether any job has a start time, an end time or a spread.
-    pub(super) fn needs_timing(&self) -> bool {
-        self.plan.entries.iter().any(|entry| match &entry.disposition {
-            Disposition::Import(planned) => {
-                planned.job.start_time.is_some()
-                    || planned.job.end_time.is_some()
-                    || planned.job.spread.is_some()
-            }
-            Disposition::Merged | Disposition::Skipped(_) => false,
-        })
-    }
-
-    /// Switches to the plans without start times, end times and spread, and warns about it.
-    pub(super) fn use_untimed_jobs(&mut self) {
-        if let Some((plan, workflows)) = self.untimed_plans.take() {
-            self.plan = plan;
-            self.prefer(workflows);
-            self.warnings.push(UNTIMED_WARNING.into());
-        }
-    }
-
-    pub(super) fn has_on_demand_jobs(&self) -> bool {
-        self.plan.entries.iter().any(|entry| is_on_demand(&entry.disposition))
-    }
-
-    /// Skips the on-demand jobs, and the rows that exist only as their steps.
-    pub(super) fn skip_on_demand_jobs(&mut self) {
-        let entries = &self.plan.entries;
-        let mut skipped: Vec<usize> =
-            (0..entries.len()).filter(|row| is_on_demand(&entries[*row].disposition)).collect();
-        for (step, workflows) in &mut self.workflows_by_step {
-            workflows.retain(|row| !is_on_demand(&entries[*row].disposition));
-            if workflows.is_empty() && entries[*step].disposition == Disposition::Merged {
-                skipped.push(*step);
-            }
-        }
-        self.workflows_by_step.retain(|_, workflows| !workflows.is_empty());
-        for row in skipped {
-            let message = "the job has no schedule, and on-demand jobs need feature level 13; submit it when it should run";
-            self.plan.entries[row].disposition =
-                Disposition::Skipped(Note::new(Reason::NoCounterpart, message));
-            self.plan.entries[row].notes.clear();
-        }
-    }
-
-    pub(super) fn needs_workflows(&self) -> bool {
-        self.plan.entries.iter().any(
-            |entry| matches!(&entry.disposition, Disposition::Import(planned) if uses_workflow_fields(&planned.job)),
-        )
-    }
-
-    /// Returns to the plan with plain jobs, and warns about it.
-    pub(super) fn use_plain_jobs(&mut self) {
-        if let Some(plan) = self.plain_plan.take() {
-            self.plan = plan;
-            self.workflows_by_step.clear();
-            self.warnings.push(PLAIN_JOBS_WARNING.into());
-        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -497,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn step_shares_the_fate_of_its_workflow_and_is_left_below_the_feature_level() {
+    fn step_shares_the_fate_of_its_workflow() {
         use raftsman_import::dkron;
         let text = r#"{"name":"a","schedule":"@every 1h","executor":"x","tags":{"role":"web:1"}}
                       {"name":"b","parent_job":"a","executor":"x","tags":{"role":"web:1"}}"#;
@@ -505,21 +390,11 @@ mod tests {
         let (options, now) =
             (dkron::Options::default(), raftsman_domain::Timestamp::from_millis(1_800_000_000_000));
         let origin = Origin { name: "Dkron", id_key: "dkron_job" };
-        let new_report = || {
-            Report::new(origin, dkron::plan(&files, &options, now), Vec::new(), true)
-                .with_workflows(Some(dkron::plan_workflows(&files, &options, now)))
-        };
-        let mut refused = new_report();
+        let mut refused = Report::new(origin, dkron::plan(&files, &options, now), Vec::new(), true)
+            .with_workflows(Some(dkron::plan_workflows(&files, &options, now)));
         assert_eq!(summary(&refused)[1], "b FOLDED NOT_CARRIED");
         refused.outcomes(0, JobOutcome::Rejected(Note::new(Reason::ClusterRefused, "no")));
         assert_eq!(summary(&refused)[1], "b LEFT CLUSTER_REFUSEDNOT_CARRIED");
-
-        let mut behind = new_report();
-        assert!(behind.needs_workflows());
-        behind.use_plain_jobs();
-        assert!(!behind.needs_workflows());
-        assert_eq!(summary(&behind)[1], "b LEFT NO_COUNTERPART");
-        assert_eq!(behind.json()["warnings"], json!([PLAIN_JOBS_WARNING]));
     }
 
     #[test]

@@ -59,7 +59,7 @@ pub(super) struct Import {
     /// Execute each run of a broadcast job (SHARDING_BROADCAST) on one TaskTracker instead of all
     #[arg(long)]
     one_node: bool,
-    /// Import only plain jobs, as for a cluster below feature level 9: no steps, broadcasts, labels or sticky keys
+    /// Import only plain jobs: no steps, broadcasts, labels or sticky keys
     #[arg(long)]
     without_workflows: bool,
     /// Delay before a retry; XXL-JOB checks for failed jobs every 10s

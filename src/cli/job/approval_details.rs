@@ -7,24 +7,14 @@ use crate::common::connect::workflows;
 use crate::common::json;
 use crate::common::output::{counted, printable};
 
-/// Returns `None` if the child has ended, its workflow is outside the caller's scope, or the JobTracker is too old.
+/// Returns `None` if the child has ended, or its workflow is outside the caller's scope.
 pub(super) async fn read(
     client: &JobClient,
     child_run_id: &str,
 ) -> Result<Option<pb::Approval>, ClientError> {
     let request = pb::GetApprovalRequest { run_id: child_run_id.into() };
     match client.read(request, async |via, request| workflows(via).get_approval(request).await).await {
-        Err(error)
-            if matches!(
-                error.reason(),
-                Some(
-                    Reason::RunNotFound
-                        | Reason::Unsupported
-                        | Reason::PathUnknown
-                        | Reason::PermissionDenied
-                )
-            ) =>
-        {
+        Err(error) if matches!(error.reason(), Some(Reason::RunNotFound | Reason::PermissionDenied)) => {
             Ok(None)
         }
         response => Ok(response?.approval),

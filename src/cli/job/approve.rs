@@ -127,7 +127,8 @@ impl Approve {
 
     /// Returns the job id of the child to decide.
     async fn waiting_child(&self, client: &JobClient, step: &FoundStep) -> Result<Option<String>, Failure> {
-        // An approved child also appears suspended while its workflow is. Older clusters record no decision.
+        // An approved child also appears suspended while its workflow is.
+        // A child that was approved before 0.1.3 may have no stored decision.
         let is_decided = step.status.total == 1 && !step.status.awaiting_approval;
         let mut has_more = step.status.active > 0 && !is_decided;
         let mut request = step.children(pb::ChildFilter::Active);

@@ -15,7 +15,6 @@ use super::super::common::time_args::{TypedTime, start_of_day};
 use super::super::cron::ZONE_DEFAULT;
 use super::plan::{item_lines, print_plan_warnings, print_warnings};
 use super::target::Target;
-use super::workflow_flags::require_workflows;
 
 /// Run a periodic job once for each of its scheduled times in a past range
 ///
@@ -79,7 +78,6 @@ const COLUMNS: [Column; 7] = [
 impl Backfill {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        require_workflows(&client, "backfills").await?;
         let job = client.get(self.target.job_ref(&client).await?).await?;
         let zone = self.tz.clone().or_else(|| zone_of(&job));
         let (from, to) = range(self.from, self.to, zone.as_deref())?;

@@ -18,15 +18,11 @@ use super::super::common::pause::{PauseEndFlags, caller_name};
 use super::bulk_preview::retriable;
 use super::bulk_progress::{BATCH_SIZE, Progress, Repeat};
 use super::bulk_targets::{Targets, jobs_of, sample};
-use super::plan::{PLANS_LEVEL, item_lines, print_plan_warnings};
+use super::plan::{item_lines, print_plan_warnings};
 use super::show::Filter;
 
 /// The outcomes of runs that a bulk action skips by design. They are listed but do not count as failures.
 const SKIPPED: [&str; 4] = ["ALREADY_RETRIED", "ALREADY_DISMISSED", "AWAITING_APPROVAL", "JOB_IS_LIVE"];
-
-/// Why an action cannot reach all matches.
-const TRUNCATED: &str = "this JobTracker selects only the oldest 100,000 matches; reach the others with a narrower filter, such as \
-                         --state or --created-since, or upgrade the JobTrackers";
 
 /// Apply an action to all jobs that match a filter
 ///
@@ -123,15 +119,10 @@ impl Bulk {
         if self.end.is_given() && action != BulkAction::Suspend {
             return Err(Failure::usage("--for or --until", "applies only to `suspend`; omit it"));
         }
-        let end = self.end.resolve_to_time(&client).await?;
-        self.filter.require_support(&client).await?;
+        let end = self.end.resolve_to_time()?;
         let repeat = action.repeat(&filter);
-        let Targets { ids, skipped, rejected, is_truncated } =
-            Targets::of(&client, action.into(), filter).await?;
+        let Targets { ids, skipped, rejected } = Targets::of(&client, action.into(), filter).await?;
         let matches = ids.len() + rejected.len();
-        if is_truncated {
-            print_stderr(format_args!("warning: {TRUNCATED}"));
-        }
         if !skipped.is_empty() {
             let (count, name) = (counted(skipped.len(), "run", "runs"), action.name());
             print_stderr(format_args!(
@@ -159,7 +150,7 @@ impl Bulk {
             print_stderr(format_args!("{matches} match{retried}; dry run, nothing changed"));
             return Ok(global.output().print(Shape::Many, &[column("ID")], &rows)?);
         }
-        if matches == 0 && !is_truncated {
+        if matches == 0 {
             print_stderr("nothing matches");
             return print_rejected(global, &[]);
         }
@@ -179,13 +170,8 @@ impl Bulk {
             print_rejected(global, &progress.rejected)?;
         }
         outcome?;
-        let unfinished = format!("{} did not finish: {TRUNCATED}", action.name());
         match progress.rejected.iter().filter(|one| !SKIPPED.contains(&one.outcome.as_str())).count() {
-            0 if is_truncated => Err(Failure::Failed(anyhow::anyhow!(unfinished))),
             0 => Ok(()),
-            count if is_truncated => {
-                Err(Failure::Conflict(format!("{count} of {matches} were rejected, and {unfinished}")))
-            }
             count => Err(Failure::Conflict(format!("{count} of {matches} were rejected"))),
         }
     }
@@ -211,15 +197,12 @@ impl Bulk {
         confirm(&format!("{} {count} matches{names}", self.act.name()), false)
     }
 
-    /// Prints the server's warnings and, in a dry run, its plan. Returns the ids that it would refuse, or `None` if it is too old.
+    /// Prints the server's warnings and, in a dry run, its plan. Returns the ids that it would refuse, or `None` for a viewer.
     async fn preview(
         &self,
         client: &JobClient,
         ids: &[String],
     ) -> Result<Option<Vec<pb::RefusedAct>>, Failure> {
-        if client.require_feature_level(PLANS_LEVEL, "plans").await.is_err() {
-            return Ok(None);
-        }
         let mut refused = Vec::new();
         for batch in ids.chunks(BATCH_SIZE) {
             let act = pb::JobAct::from(self.act).into();

@@ -1,7 +1,6 @@
-//! Predicts which of the selected ids a bulk retry would run again, for a `--dry-run` that cannot use the server's plan.
+//! Predicts which of the selected ids a bulk retry would run again, for the `--dry-run` of a viewer, who may not ask for a plan.
 //!
-//! It mirrors the server's checks, using the run history. It cannot detect a retry of a periodic job from
-//! before feature level 7, which only the job log records.
+//! It mirrors the server's checks, using the run history.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -9,7 +9,6 @@ use raftsman_tasktracker::shutdown_signal;
 use super::super::common::connect::{new_idempotency, selections};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::output::{counted, print_stderr};
-use super::bulk_targets::jobs_of;
 use super::plan::print_warnings;
 
 /// The number of ids per request. Progress is printed after each request.
@@ -100,15 +99,7 @@ async fn send(
     request: &pb::ActOnJobsRequest,
     batch: &[String],
 ) -> Result<pb::ActOnJobsResponse, Failure> {
-    let with_ids = |ids| pb::ActOnJobsRequest { ids, idempotency: new_idempotency(), ..request.clone() };
-    let call = async |via, request| selections(via).act_on_jobs(request).await;
-    Ok(match client.call(with_ids(batch.to_vec()), call).await {
-        // Released JobTrackers delete by job id only.
-        Err(error)
-            if request.act() == pb::JobAct::Delete && error.reason() == Some(Reason::InvalidArgument) =>
-        {
-            client.call(with_ids(jobs_of(batch.to_vec())), call).await
-        }
-        response => response,
-    }?)
+    let request =
+        pb::ActOnJobsRequest { ids: batch.to_vec(), idempotency: new_idempotency(), ..request.clone() };
+    Ok(client.call(request, async |via, request| selections(via).act_on_jobs(request).await).await?)
 }

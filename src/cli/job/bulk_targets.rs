@@ -2,14 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raftsman_client::{ClientError, JobClient};
+use raftsman_client::JobClient;
 use raftsman_domain::{JobId, RunId};
 use raftsman_protocol::pb;
 
 use super::super::common::connect::{jobs, selections};
 use super::super::common::failure::Failure;
 use super::super::common::output::print_stderr;
-use super::super::common::pagination::page_size;
 
 /// The most job ids that one filter may name.
 const FILTER_IDS_MAX: usize = 1_000;
@@ -24,8 +23,6 @@ pub(super) struct Targets {
     pub(super) skipped: Vec<String>,
     /// The matches that the server already knows it would reject.
     pub(super) rejected: Vec<pb::RefusedAct>,
-    /// Whether there are more matches, which a JobTracker without paginated selections cannot return.
-    pub(super) is_truncated: bool,
 }
 
 impl Targets {
@@ -34,10 +31,7 @@ impl Targets {
         action: pb::JobAct,
         filter: pb::ListJobsRequest,
     ) -> Result<Targets, Failure> {
-        let mut selected = select(client, action, filter.clone()).await?;
-        if filter.filters_by_metadata() {
-            selected.ids = with_matching_metadata(client, selected.ids, &filter).await?;
-        }
+        let selected = select(client, action, filter.clone()).await?;
         let (ids, skipped) = match action {
             pb::JobAct::Terminate | pb::JobAct::Dismiss => (selected.ids, Vec::new()),
             pb::JobAct::Retry => (with_last_runs(client, selected.ids, filter).await?, Vec::new()),
@@ -52,7 +46,7 @@ impl Targets {
                 (jobs_of(selected.ids), Vec::new())
             }
         };
-        Ok(Targets { ids, skipped, rejected: selected.refused, is_truncated: selected.more })
+        Ok(Targets { ids, skipped, rejected: selected.refused })
     }
 }
 
@@ -67,8 +61,7 @@ pub(super) async fn sample(client: &JobClient, ids: &[String]) -> Result<String,
         let Some((job, spec)) = job.and_then(|job| Some((job, job.spec.as_ref()?))) else {
             return id.clone();
         };
-        let name = if job.name.is_empty() { &spec.task_id } else { &job.name };
-        format!("{id} ({}/{name})", spec.node_group)
+        format!("{id} ({}/{})", spec.node_group, job.name)
     };
     let names = shown.iter().map(name).collect::<Vec<_>>().join(", ");
     Ok(match ids.len() - shown.len() {
@@ -89,36 +82,6 @@ fn one_per_job(ids: Vec<String>) -> Vec<String> {
 
 fn job_of(id: &str) -> &str {
     id.split_once('/').map_or(id, |(job, _)| job)
-}
-
-/// Keeps the ids whose jobs pass the filters by search text, owner and tags. An older JobTracker ignores these filters
-/// when it selects, but [`JobClient::list_jobs`] applies them whatever the JobTracker's version is.
-async fn with_matching_metadata(
-    client: &JobClient,
-    ids: Vec<String>,
-    filter: &pb::ListJobsRequest,
-) -> Result<Vec<String>, Failure> {
-    let (mut matching, job_ids) = (BTreeSet::new(), jobs_of(ids.clone()));
-    for job_ids in job_ids.chunks(FILTER_IDS_MAX) {
-        let mut request = pb::ListJobsRequest {
-            job_ids: job_ids.to_vec(),
-            node_group: filter.node_group.clone(),
-            search: filter.search.clone(),
-            owner: filter.owner.clone(),
-            tags: filter.tags.clone(),
-            page_size: page_size(0, 0),
-            ..Default::default()
-        };
-        loop {
-            let page = client.list_jobs(request.clone()).await?;
-            matching.extend(page.jobs.into_iter().map(|job| job.job_id));
-            if page.next_page_token.is_empty() {
-                break;
-            }
-            request.page_token = page.next_page_token;
-        }
-    }
-    Ok(ids.into_iter().filter(|id| matching.contains(job_of(id))).collect())
 }
 
 /// Returns the jobs that have more to run than the selected runs. For a queue of finished runs these are all
@@ -166,17 +129,16 @@ async fn with_last_runs(
     let (queue, input_contains) = (pb::Queue::Finished.into(), String::new());
     let runs =
         select(client, pb::JobAct::Retry, pb::ListJobsRequest { queue, input_contains, ..filter }).await?;
-    // Runs are listed in ascending order, so the map keeps each job's last run. If the list is truncated,
-    // that run may be missing.
+    // Runs are listed in ascending order, so the map keeps each job's last run.
     let last: BTreeMap<&str, &String> = runs.ids.iter().map(|run| (job_of(run), run)).collect();
     let last_run = |id: String| match last.get(id.as_str()) {
-        Some(run) if ended_jobs.contains(&id) && !runs.more => (*run).clone(),
+        Some(run) if ended_jobs.contains(&id) => (*run).clone(),
         Some(_) | None => id,
     };
     Ok(ids.into_iter().map(last_run).collect())
 }
 
-/// Joins all pages of a selection. `more` stays true only if an older JobTracker has truncated it.
+/// Joins all pages of a selection.
 async fn select(
     client: &JobClient,
     action: pb::JobAct,
@@ -184,21 +146,13 @@ async fn select(
 ) -> Result<pb::SelectJobsResponse, Failure> {
     let mut all = pb::SelectJobsResponse::default();
     let mut request =
-        pb::SelectJobsRequest { filter: Some(filter.clone()), act: action.into(), ..Default::default() };
+        pb::SelectJobsRequest { filter: Some(filter), act: action.into(), ..Default::default() };
     loop {
         let call = async |via, request| selections(via).select_jobs(request).await;
         let page = client.read(request.clone(), call).await?;
-        if let Some(error) = filter.ignored_input_filter(page.input_searched) {
-            return Err(ClientError::Refused(error).into());
-        }
-        if !request.page_token.is_empty() && page.more && page.next_page_token.is_empty() {
-            // During an upgrade, an older JobTracker has ignored the token and started again.
-            return Ok(page);
-        }
         all.ids.extend(page.ids);
         all.refused.extend(page.refused);
         if page.next_page_token.is_empty() {
-            all.more = page.more;
             break;
         }
         request.page_token = page.next_page_token;
@@ -206,9 +160,6 @@ async fn select(
     }
     if !request.page_token.is_empty() {
         all.ids = in_submission_order(all.ids);
-        // An older JobTracker that returned everything as the last page has also selected what earlier pages rejected.
-        let refused = BTreeSet::from_iter(all.refused.iter().map(|one| &one.id));
-        all.ids.retain(|id| !refused.contains(id));
     }
     Ok(all)
 }

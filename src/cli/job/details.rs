@@ -17,8 +17,8 @@ use super::{run_status, shortened};
 use crate::gate::text::limits_text;
 use crate::job_files::in_largest_unit;
 
-/// Returns whether an active periodic job has failed since its last success. Without a summary, which lists and older
-/// JobTrackers omit, the last run decides.
+/// Returns whether an active periodic job has failed since its last success. Without a summary, which lists omit, the
+/// last run decides.
 pub(super) fn is_failing(job: &pb::StoredJob) -> bool {
     is_active_periodic(job)
         && match &job.summary {
@@ -53,7 +53,7 @@ pub(super) async fn fill_in_summaries(client: &JobClient, jobs: &mut [pb::Stored
         ..Default::default()
     };
     let page = client.read(request, async |via, request| schedules(via).list_schedules(request).await).await;
-    // An older JobTracker has no summaries, and the list is still useful without them.
+    // The list is still useful without the summaries.
     let Ok(page) = page else { return };
     for schedule in page.schedules.into_iter().filter_map(|status| status.job) {
         if let Some(job) = jobs.iter_mut().find(|job| job.job_id == schedule.job_id) {

@@ -1,6 +1,4 @@
 //! Presents a failure in the same way in every command: one line of error, then the traceback and the last output.
-//!
-//! The lines are computed here and not read from the response, so that they also appear with an older JobTracker.
 
 use raftsman_client::JobClient;
 use raftsman_domain::presentation::{self, terminal_text};
@@ -39,10 +37,7 @@ pub(super) fn has_failed(run: &pb::Run) -> bool {
 
 /// Names a job with its input, as in `mail.send ann@example.com`.
 pub(super) fn title(job: &pb::StoredJob) -> String {
-    // An older JobTracker sends no name.
-    let task_id = job.spec.as_ref().map_or("", |spec| spec.task_id.as_str());
-    let name = if job.name.is_empty() { task_id } else { job.name.as_str() };
-    format!("{name} {}", job.input_preview).trim_end().to_owned()
+    format!("{} {}", job.name, job.input_preview).trim_end().to_owned()
 }
 
 /// Returns what the error line leaves out: the rest of the error, and the last output. It is empty if there is neither.

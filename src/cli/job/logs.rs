@@ -249,19 +249,11 @@ impl Logs {
         let (mut entries, mut gaps) = (Vec::new(), pb::ChildLogGaps::default());
         loop {
             let page = client.search_logs(request.clone()).await?;
-            match page.child_gaps {
-                Some(of_page) => {
-                    gaps.expired += of_page.expired;
-                    gaps.out_of_scope += of_page.out_of_scope;
-                    gaps.incomplete |= of_page.incomplete;
-                    gaps.continued_by = of_page.continued_by;
-                }
-                None if self.children => {
-                    let problem =
-                        "the JobTracker is too old for --children; upgrade it, or read each child's log";
-                    return Err(Failure::Conflict(problem.into()));
-                }
-                None => {}
+            if let Some(of_page) = page.child_gaps {
+                gaps.expired += of_page.expired;
+                gaps.out_of_scope += of_page.out_of_scope;
+                gaps.incomplete |= of_page.incomplete;
+                gaps.continued_by = of_page.continued_by;
             }
             entries.extend(page.entries);
             if !wants_more(limit, entries.len(), &page.next_page_token) {

@@ -82,15 +82,10 @@ enum Subcommands {
     Problems(problems::Problems),
     Approvals(problems::Approvals),
     Wait(wait::Wait),
-    // The aliases keep abbreviations working that `upcoming` would make ambiguous.
-    #[command(aliases = ["u", "up"])]
     Update(Box<update::Update>),
     History(history::History),
     Rollback(rollback::Rollback),
-    // The aliases keep abbreviations working that `explain`, `checkpoints`, `approvals` and `backfill` would make ambiguous.
-    #[command(aliases = ["e", "ex", "exp"])]
     Export(job_files::ExportArgs),
-    #[command(alias = "c")]
     Cancel(cancel::Cancel),
     Terminate(terminate::Terminate),
     Retry(retry::Retry),
@@ -98,12 +93,10 @@ enum Subcommands {
     Suspend(suspend::Suspend),
     Resume(resume::Resume),
     Trigger(trigger::Trigger),
-    #[command(aliases = ["a", "ap", "app", "appr", "appro", "approv"])]
     Approve(approve::Approve),
     Signal(signal::Signal),
     Backfill(backfill::Backfill),
     Delete(delete::Delete),
-    #[command(alias = "b")]
     Bulk(Box<bulk::Bulk>),
     Logs(logs::Logs),
 }

@@ -1,8 +1,5 @@
 //! Prints the plans and warnings of responses.
 
-pub(super) mod if_safe;
-
-use raftsman_client::JobClient;
 use raftsman_protocol::pb;
 
 use crate::GlobalOptions;
@@ -10,24 +7,12 @@ use crate::common::failure::CommandResult;
 use crate::common::json::{enum_name, time, to_json};
 use crate::common::output::{Format, Row, Shape, column, counted, print_stderr, printable, warn};
 
-/// The feature level from which every JobTracker knows `dry_run`. An older one would ignore it and act.
-pub(super) const PLANS_LEVEL: u32 = raftsman_domain::level::PLANS;
-
 #[derive(Clone, Copy, Debug, clap::Args)]
 #[group(skip)]
 pub(super) struct DryRunFlag {
     /// Show what would run, be kept, be dropped or repeat, and change nothing
     #[arg(long)]
     pub(super) dry_run: bool,
-}
-
-impl DryRunFlag {
-    pub(super) async fn require_support(self, client: &JobClient) -> CommandResult {
-        if self.dry_run {
-            client.require_feature_level(PLANS_LEVEL, "--dry-run").await?;
-        }
-        Ok(())
-    }
 }
 
 /// Prints the result of a dry run.

@@ -155,9 +155,7 @@ fn entry(global: &GlobalOptions, problem: &pb::Problem, has_uncounted_failures: 
 fn heading(problem: &pb::Problem, bound: &str) -> String {
     let pb::Problem { node_group, code, step, .. } = problem;
     let is_of_kind = problem.runs > 1 && !problem.failure_group.is_empty() && !problem.periodic;
-    let own_name = if is_of_kind { &problem.kind } else { &problem.name };
-    // An older JobTracker sends neither.
-    let name = if own_name.is_empty() { &problem.task_id } else { own_name };
+    let name = if is_of_kind { &problem.kind } else { &problem.name };
     let since = problem.first_time.or(problem.since_time);
     let parts = [
         Some(format!("{name} in {node_group} ({}): {code}", subject(problem))),
@@ -201,10 +199,9 @@ fn facts(problem: &pb::Problem) -> Vec<String> {
 /// The server's remedy concerns one run. The selection stands for all runs that the entry counts, and for no later ones.
 fn fixes(global: &GlobalOptions, problem: &pb::Problem) -> Vec<String> {
     let pb::Problem { failure_selection: selection, runs, remedy, .. } = problem;
-    // An older JobTracker sends fewer selections. The whole group would include unknown outcomes that nobody has checked.
+    // Failures that were not counted have no selection. The whole group would include unknown outcomes that nobody has checked.
     let whole_group = if problem.outcome_unknown { "" } else { problem.failure_group.as_str() };
-    let choices = [problem.dismiss_selection.as_str(), selection.as_str(), whole_group];
-    let group = choices.into_iter().find(|it| !it.is_empty()).unwrap_or_default();
+    let group = if problem.dismiss_selection.is_empty() { whole_group } else { &problem.dismiss_selection };
     let bulk = |action: &str, flags: &str| {
         let scope = quoted(&problem.node_group);
         global.suggested_command(format_args!("job bulk {action} -g {scope} --failure-group {group}{flags}"))

@@ -11,10 +11,8 @@ use super::super::common::json::{enum_name, run_state};
 use super::super::common::output::{printable, warn};
 use super::explain::find_cause;
 use super::outcome::print;
-use super::plan::if_safe::{conditional_key, is_checked_by_cluster, require_safe};
 use super::plan::{DryRunFlag, print_plan, print_warnings};
 use super::target::RunTarget;
-use super::workflow_flags::require_workflows;
 
 /// Retry a finished run as a new run of the same job
 ///
@@ -61,15 +59,9 @@ impl Retry {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let id = self.target.id(&client).await?;
-        if !self.rerun.is_empty() || !self.skip.is_empty() {
-            require_workflows(&client, "--rerun and --skip").await?;
-        }
-        if self.from_start {
-            client.require_feature_level(pb::Job::CHECKPOINTS_LEVEL, "--from-start").await?;
-        }
-        self.preview.require_support(&client).await?;
         let mut request = pb::RetryRequest {
             dry_run: self.preview.dry_run,
+            if_safe: self.if_safe,
             rerun_steps: self.rerun,
             skip_steps: self.skip,
             from_start: self.from_start.then_some(true),
@@ -81,13 +73,6 @@ impl Retry {
             request.run_id.clone_from(&id);
         } else {
             request.last_dead_of = Some(pb::retry_request::LastDeadOf::JobId(id.clone()));
-        }
-        request.if_safe = self.if_safe && is_checked_by_cluster(&client).await?;
-        if self.if_safe && !request.if_safe {
-            let trial = dry_run(&client, &request).await?;
-            advised_result(&client, trial.outcome(), &id).await?;
-            require_safe(trial.plan.as_ref())?;
-            request.idempotency = Some(conditional_key(&trial.run_id));
         }
         let response = client.call(request, async |via, request| jobs(via).retry(request).await).await?;
         let (outcome, state) = (response.outcome(), run_state(response.state()));
@@ -106,11 +91,6 @@ impl Retry {
         }
         advised_result(&client, outcome, &id).await
     }
-}
-
-async fn dry_run(client: &JobClient, request: &pb::RetryRequest) -> Result<pb::RetryResponse, Failure> {
-    let request = pb::RetryRequest { dry_run: true, idempotency: None, ..request.clone() };
-    Ok(client.call(request, async |via, request| jobs(via).retry(request).await).await?)
 }
 
 /// Like [`retry_result`], but names the run to retry if the job's last run failed, which does not make it dead.

@@ -37,7 +37,6 @@ impl Rollback {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let CommonFlags { expected_revision, reason } = self.flags;
-        self.preview.require_support(&client).await?;
         let request = pb::RollbackJobRequest {
             dry_run: self.preview.dry_run,
             target: target!(rollback_job_request, self.target.job_ref(&client).await?),

@@ -1,7 +1,6 @@
 //! `raftsman job schedules`: lists periodic jobs with their health and recent results.
 
 use clap::ValueEnum;
-use raftsman_domain::level;
 use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
@@ -128,10 +127,6 @@ const COLUMNS: [Column; 21] = [
 impl Schedules {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        if !self.health.is_empty() || self.problems || self.sort != Sort::Health {
-            // An older JobTracker would ignore these fields.
-            client.require_feature_level(level::HEALTH, "--health, --problems and --sort").await?;
-        }
         let limit = self.limit.rows_to_request();
         let mut request = pb::ListSchedulesRequest {
             node_group: self.node_group.unwrap_or_default(),

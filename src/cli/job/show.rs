@@ -4,11 +4,11 @@ mod count_by;
 
 use clap::ValueEnum;
 use raftsman_client::{JobClient, JobRef};
-use raftsman_protocol::{Reason, pb};
+use raftsman_protocol::pb;
 
 use self::count_by::{CountField, JobCounts};
 use super::super::GlobalOptions;
-use super::super::common::connect::{cluster, jobs};
+use super::super::common::connect::jobs;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{self, JsonObject};
 use super::super::common::output::row_spool::RowSpool;
@@ -23,11 +23,6 @@ use super::{
     JOB_COLUMNS, RUN_COLUMNS, SINGLE_JOB_COLUMNS, details, execution_span, failure_cell, failure_report,
     job_row, run_counts, run_row, run_status, shortened, task_cell,
 };
-
-/// The feature level from which every JobTracker knows the filter `held`.
-const HELD_FILTER_LEVEL: u32 = raftsman_domain::level::BACKUPS;
-/// The feature level from which every JobTracker knows the filters of open failures.
-const OPEN_FAILURES_LEVEL: u32 = raftsman_domain::level::PLANS;
 
 /// Show a job with its payload, result, wait reason and problems
 ///
@@ -358,7 +353,6 @@ fn named_run_lines(run: &pb::Run) -> Vec<(&'static str, String)> {
 impl List {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        self.filter.require_support(&client).await?;
         if !self.count_by.is_empty() {
             return self.count(global, &client).await;
         }
@@ -449,31 +443,7 @@ impl List {
     }
 }
 
-/// Whether every member is known to support `level`, which need not be active yet.
-async fn all_members_support(client: &JobClient, level: u32) -> Result<bool, Failure> {
-    let call = async |via, request| cluster(via).status(request).await;
-    match client.read(pb::StatusRequest {}, call).await {
-        Ok(status) => Ok(status.nodes.iter().map(|node| node.feature_level_max).min() >= Some(level)),
-        Err(error) if error.reason() == Some(Reason::PermissionDenied) => Ok(false),
-        Err(error) => Err(error.into()),
-    }
-}
-
 impl Filter {
-    /// Fails if a JobTracker might ignore a filter, and select too many jobs.
-    pub(super) async fn require_support(&self, client: &JobClient) -> CommandResult {
-        if self.job_type == Some(JobType::OnDemand) {
-            client.require_feature_level(crate::gate::ON_DEMAND_LEVEL, "on-demand jobs").await?;
-        }
-        if self.selects_failures() {
-            client.require_feature_level(OPEN_FAILURES_LEVEL, "open failures").await?;
-        }
-        if self.held && !all_members_support(client, HELD_FILTER_LEVEL).await? {
-            client.require_feature_level(HELD_FILTER_LEVEL, "--held").await?;
-        }
-        Ok(())
-    }
-
     fn selects_failures(&self) -> bool {
         self.open_failures || self.failure_group.is_some()
     }

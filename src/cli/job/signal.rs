@@ -46,7 +46,6 @@ impl Signal {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let payload = read_payload(self.payload, self.payload_file)?.unwrap_or_default();
         let client = global.connect.client().await?;
-        client.require_feature_level(pb::Job::CHECKPOINTS_LEVEL, "signals").await?;
         let id = self.target.id(&client).await?;
         let named = self.request_id.map(|request_id| pb::Idempotency { request_id, ..Default::default() });
         let request = pb::SignalRequest {

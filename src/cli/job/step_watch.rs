@@ -87,7 +87,7 @@ pub(super) async fn show_progress(client: &JobClient, id: &str) {
                 );
             }
             Err(error) if is_unavailable(&error) => {}
-            // The wait itself reports errors, and an older JobTracker has no steps.
+            // The wait itself reports errors.
             Ok(_) | Err(_) => return,
         }
     }

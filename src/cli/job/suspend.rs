@@ -41,7 +41,7 @@ impl Suspend {
         let client = global.connect.client().await?;
         let CommonFlags { expected_revision, reason } = self.flags;
         let target = target!(suspend_request, self.target.job_ref(&client).await?);
-        let (end, by) = (self.end.resolve(&client).await?, caller_name());
+        let (end, by) = (self.end.resolve()?, caller_name());
         let request =
             pb::SuspendRequest { target, expected_revision, reason, idempotency: new_idempotency(), end, by };
         let response = client.call(request, async |via, request| jobs(via).suspend(request).await).await?;

@@ -1,7 +1,6 @@
 //! `raftsman job terminate`. It prints the exact outcome and maps it to an exit code.
 
 use raftsman_client::JobClient;
-use raftsman_domain::level;
 use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
@@ -61,9 +60,6 @@ impl Terminate {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let run_id = run_id(&client, &self.target.id(&client).await?).await?;
-        if self.cleanup {
-            client.require_feature_level(level::COMPOSITION, "--cleanup").await?;
-        }
         let request = pb::TerminateRequest {
             run_id: run_id.clone(),
             reason: self.reason,

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use raftsman_client::{JobClient, JobRef};
-use raftsman_domain::{Millis, RunId};
+use raftsman_client::JobRef;
+use raftsman_domain::Millis;
 use raftsman_protocol::pb;
 
 use super::super::GlobalOptions;
@@ -13,7 +13,6 @@ use super::super::common::json::{enum_name, to_json};
 use super::super::common::output::{Format, print_stderr};
 use super::common_flags::CommonFlags;
 use super::outcome::{OutcomeRow, job_not_found, print};
-use super::plan::if_safe::{conditional_key, is_checked_by_cluster, require_safe};
 use super::plan::{DryRunFlag, print_plan, print_warnings};
 use super::submit::{name_and_value, read_payload};
 use super::target::{Target, target};
@@ -81,9 +80,6 @@ impl Trigger {
         };
         let overrides = (overrides != pb::RunOverrides::default()).then_some(overrides);
         let client = global.connect.client().await?;
-        if overrides.is_some() {
-            client.require_overrides_support().await?;
-        }
         let job_ref = self.target.job_ref(&client).await?;
         let prints_run_id = global.output == Format::Id
             && !self.wait
@@ -91,20 +87,16 @@ impl Trigger {
         let named = self.request_id.map(|request_id| pb::Idempotency { request_id, ..Default::default() });
         let CommonFlags { expected_revision, reason } = self.flags;
         let target = target!(trigger_request, job_ref);
-        self.preview.require_support(&client).await?;
-        let mut request = pb::TriggerRequest {
+        let request = pb::TriggerRequest {
             dry_run: self.preview.dry_run,
             target,
             expected_revision,
             reason,
             idempotency: named.or_else(new_idempotency),
             overrides,
+            if_safe: self.if_safe,
             ..pb::TriggerRequest::default()
         };
-        request.if_safe = self.if_safe && is_checked_by_cluster(&client).await?;
-        if self.if_safe && !request.if_safe {
-            guard(&client, &mut request).await?;
-        }
         let response = client.call(request, async |via, request| jobs(via).trigger(request).await).await?;
         let outcome = response.outcome();
         if self.preview.dry_run {
@@ -128,18 +120,6 @@ impl Trigger {
         }
         trigger_result(outcome, &response.run_id)
     }
-}
-
-/// Implements `--if-safe` at feature level 17.
-async fn guard(client: &JobClient, request: &mut pb::TriggerRequest) -> CommandResult {
-    let dry_run = pb::TriggerRequest { dry_run: true, idempotency: None, ..request.clone() };
-    let trial = client.call(dry_run, async |via, request| jobs(via).trigger(request).await).await?;
-    trigger_result(trial.outcome(), &trial.run_id)?;
-    require_safe(trial.plan.as_ref())?;
-    request.idempotency = Some(conditional_key(&trial.run_id));
-    let job = client.get(JobRef::Id(trial.job_id)).await?;
-    let next_number = trial.run_id.parse::<RunId>().map_or(u64::MAX, |run| run.number);
-    job.obstacle_to_safe_trigger(next_number).map_or(Ok(()), |problem| Err(Failure::Conflict(problem)))
 }
 
 fn trigger_result(outcome: pb::TriggerOutcome, run_id: &str) -> CommandResult {

@@ -15,7 +15,6 @@ use super::super::common::json::{enum_name, job_state, to_json};
 use super::super::common::output::{Row, Shape, column};
 use super::super::common::time_args::TypedTime;
 use super::super::cron::{Dst, explain};
-use super::super::gate::{GATES_LEVEL, JOB_FIELDS};
 use super::super::job_files::parse_steps;
 use super::gate_flags::GateFlags;
 use super::metadata_flags::MetadataFlags;
@@ -23,11 +22,7 @@ use super::plan::{DryRunFlag, print_plan, print_warnings};
 use super::submit::{Backoff, Misfire, backoff, misfire, name_and_value, secret_param};
 use super::target::{Target, target};
 use super::timing_flags::TimingFlags;
-use super::workflow_flags::{WorkflowFlags, require_support};
-
-/// The update mask paths that need [`GATES_LEVEL`], even if they only clear their fields.
-const GATES_LEVEL_PATHS: [&str; 6] =
-    ["gate", "cron.calendar", "cron.shift", "start_time", "end_time", "spread"];
+use super::workflow_flags::WorkflowFlags;
 
 /// The arguments that describe other schedules than that of a repeat job.
 const NOT_REPEAT: [&str; 7] = ["cron", "dst", "calendar", "shift", "no_calendar", "at", "delay"];
@@ -53,7 +48,6 @@ pub(super) struct Update {
     /// Update only if the job is at this revision
     #[arg(
         long = "expected-revision",
-        alias = "revision",
         value_name = "REVISION",
         default_value_t = 0,
         hide_default_value = true
@@ -284,9 +278,6 @@ impl Update {
         }
         let client = global.connect.client().await?;
         let job_ref = selected.job_ref(&client).await?;
-        if changes.paths.iter().any(|path| GATES_LEVEL_PATHS.contains(&path.as_str())) {
-            client.require_feature_level(GATES_LEVEL, JOB_FIELDS).await?;
-        }
         if !gating.is_empty() {
             // The API replaces the whole gate, so the update must fail if the job changes after this read.
             let current = client.get(job_ref.clone()).await?;
@@ -295,8 +286,6 @@ impl Update {
             }
             changes.job.gate = gating.merged_into(current.spec.and_then(|spec| spec.gate))?;
         }
-        require_support(&client, &changes.job).await?;
-        preview.require_support(&client).await?;
         let request = pb::UpdateRequest {
             dry_run: preview.dry_run,
             target: target!(update_request, job_ref),

@@ -1,18 +1,12 @@
 //! The flags that split a job into shards, route it to TaskTrackers and let it return steps.
 
-use raftsman_client::JobClient;
-use raftsman_domain::level;
 use raftsman_protocol::pb;
 use raftsman_protocol::pb::job::Sharding;
-use raftsman_protocol::workflow::uses_workflow_fields;
 
-use super::super::common::failure::CommandResult;
 use super::submit::name_and_value;
 
 /// The value of `tolerate` that accepts any number of failures.
 pub(super) const TOLERATE_ALL: i32 = -1;
-/// How errors name the job fields of [`level::WORKFLOWS`].
-const JOB_FIELDS: &str = "a job's steps, shards, labels, sticky key and may_spawn";
 
 /// The flags that `job submit` and `job update` share.
 #[derive(Debug, clap::Args)]
@@ -68,17 +62,6 @@ impl WorkflowFlags {
         ];
         paths.into_iter().filter(|(_, is_given)| *is_given).map(|(path, _)| path.to_owned()).collect()
     }
-}
-
-/// Fails unless the cluster supports `feature`. An older JobTracker would ignore the fields that it does not know.
-pub(super) async fn require_workflows(client: &JobClient, feature: &str) -> CommandResult {
-    Ok(client.require_feature_level(level::WORKFLOWS, feature).await?)
-}
-
-/// Fails if the cluster would drop the steps, sharding, route, gate or timing of `job`.
-pub(super) async fn require_support(client: &JobClient, job: &pb::Job) -> CommandResult {
-    crate::gate::require_job_support(client, job).await?;
-    if uses_workflow_fields(job) { require_workflows(client, JOB_FIELDS).await } else { Ok(()) }
 }
 
 fn shards(text: &str) -> Result<Sharding, String> {

@@ -15,7 +15,6 @@ use super::schema::json_schema;
 use crate::GlobalOptions;
 use crate::common::failure::{CommandResult, Failure};
 use crate::common::output::{counted, print_stderr, warn, write_raw};
-use crate::job::submit::WorkerCheck;
 
 /// Create and update jobs, gates and calendars so that they match job files
 ///
@@ -71,14 +70,10 @@ impl Apply {
         }
         let steps = plan::steps(&files, MissingSecret::Fail)?;
         let client = global.connect.client().await?;
-        plan::require_feature_level(&client, &files, &self.flags).await?;
         let mut changes = Changes::plan(&client, &files, steps, &self.flags).await?;
         changes.check_refusals()?;
         let warnings = if self.dry_run { changes.warnings() } else { changes.unexpected_warnings() };
         warnings.iter().for_each(warn);
-        let workers =
-            WorkerCheck::of_new_requests(files.definitions.iter().map(|definition| &definition.job));
-        workers.warnings(&client).await.iter().for_each(warn);
         if !self.dry_run {
             changes.check_rights()?;
             let incomplete =

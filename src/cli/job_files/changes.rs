@@ -314,8 +314,7 @@ impl<'a> Changes<'a> {
             lines.extend(step.warning.iter().map(|text| format!("{}: {text}", step.entry.place)));
         }
         for step in &self.steps {
-            // Older JobTrackers return only the messages.
-            let warnings = step.result.plan.as_ref().map_or_else(|| step.result.warnings.clone(), &lines_of);
+            let warnings = step.result.plan.as_ref().map(&lines_of).unwrap_or_default();
             lines.extend(warnings.iter().map(|text| format!("{}: {text}", step.definition.place_of(""))));
         }
         if !self.other_sets.is_empty() {

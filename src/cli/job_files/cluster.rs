@@ -1,6 +1,6 @@
 //! The calls that job files need from a cluster. Tests implement them on a state machine in memory.
 
-use raftsman_client::{ClientError, JobClient};
+use raftsman_client::JobClient;
 use raftsman_protocol::pb::access_service_client::AccessServiceClient;
 use raftsman_protocol::{Reason, pb};
 
@@ -12,7 +12,6 @@ pub(super) trait Cluster {
     async fn caller(&self) -> Result<pb::GetCallerResponse, Failure>;
     /// The list is empty if retention has removed the job.
     async fn revisions(&self, job_id: &str) -> Result<Vec<pb::Revision>, Failure>;
-    async fn has_level(&self, level: u32) -> bool;
     async fn gates(&self) -> Result<Vec<pb::Gate>, Failure>;
     /// Lists the calendars without their days.
     async fn calendars(&self) -> Result<Vec<pb::Calendar>, Failure>;
@@ -48,21 +47,17 @@ impl Cluster for JobClient {
         }
     }
 
-    async fn has_level(&self, level: u32) -> bool {
-        self.require_feature_level(level, "job files").await.is_ok()
-    }
-
     async fn gates(&self) -> Result<Vec<pb::Gate>, Failure> {
         let list = self
             .read(pb::ListGatesRequest::default(), async |via, request| gates(via).list_gates(request).await);
-        empty_if_unknown(list.await.map(|response| response.gates))
+        Ok(list.await?.gates)
     }
 
     async fn calendars(&self) -> Result<Vec<pb::Calendar>, Failure> {
         let list = self.read(pb::ListCalendarsRequest::default(), async |via, request| {
             calendars(via).list_calendars(request).await
         });
-        empty_if_unknown(list.await.map(|response| response.calendars))
+        Ok(list.await?.calendars)
     }
 
     async fn calendar(&self, name: &str) -> Result<pb::Calendar, Failure> {
@@ -112,14 +107,5 @@ impl Cluster for JobClient {
     ) -> Result<pb::DeleteCalendarResponse, Failure> {
         let request = pb::DeleteCalendarRequest { idempotency: new_idempotency(), ..request };
         Ok(self.call(request, async |via, request| calendars(via).delete_calendar(request).await).await?)
-    }
-}
-
-/// A JobTracker that does not know the call has no gates or calendars. It restricts unknown calls to admins, whereas
-/// a newer one lists them for everyone who may read jobs.
-fn empty_if_unknown<T>(list: Result<Vec<T>, ClientError>) -> Result<Vec<T>, Failure> {
-    match list.as_ref().err().and_then(ClientError::reason) {
-        Some(Reason::Unsupported | Reason::PathUnknown | Reason::PermissionDenied) => Ok(Vec::new()),
-        _ => Ok(list?),
     }
 }

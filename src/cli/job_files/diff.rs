@@ -47,7 +47,6 @@ impl Diff {
         files.warnings().iter().for_each(warn);
         let steps = plan::steps(&files, MissingSecret::KeepStored)?;
         let client = global.connect.client().await?;
-        plan::require_feature_level(&client, &files, &self.flags).await?;
         let changes = Changes::plan(&client, &files, steps, &self.flags).await?;
         changes.check_refusals()?;
         changes.warnings().iter().for_each(warn);

@@ -15,7 +15,7 @@ use raftsman_client::JobClient;
 use raftsman_protocol::{Reason, pb};
 
 use super::cluster::Cluster;
-use super::plan::{self, COMPOSITION_LEVEL, count};
+use super::plan::{self, count};
 use super::resource_plan::Stored;
 use super::resources::{self, Resource, ResourceId};
 use super::write::SetWriter;
@@ -218,7 +218,7 @@ impl ExportArgs {
                 restarted.push(warning.as_bytes())?;
             }
             let mut spec = job.spec.take().unwrap_or_default();
-            declarations.refresh(cluster, &stored, &mut spec).await;
+            declarations.refresh(&stored, &mut spec);
             used.extend(resources::uses(&mut spec).into_keys());
             let set = document_of(&job.job_set);
             sets.entry(set.to_owned()).or_default();
@@ -329,14 +329,12 @@ pub(super) async fn is_pruned(cluster: &impl Cluster, job: &pb::StoredJob) -> bo
 struct Declarations {
     /// The first declaration of each gate that no longer exists.
     of_deleted_gates: BTreeMap<ResourceId, Option<pb::GateLimits>>,
-    /// Whether other limits may be exported. An older cluster takes them for new work, and would repeat a job that has ended.
-    is_safe: Option<bool>,
     warnings: BTreeSet<String>,
 }
 
 impl Declarations {
     /// Replaces each declaration that a later one has superseded, so that applying the export leaves the gate as it is.
-    async fn refresh(&mut self, cluster: &impl Cluster, stored: &Stored, job: &mut pb::Job) {
+    fn refresh(&mut self, stored: &Stored, job: &mut pb::Job) {
         for (id, gate) in resources::gates_of(job).into_iter().filter(|(_, gate)| gate.limits.is_some()) {
             let current = match stored.gates.get(&id) {
                 Some(current) if current.declared => &current.limits,
@@ -346,16 +344,10 @@ impl Declarations {
             if gate.limits == *current {
                 continue;
             }
-            if self.is_safe.is_none() {
-                self.is_safe = Some(cluster.has_level(COMPOSITION_LEVEL).await);
-            }
-            let advice = if self.is_safe == Some(true) {
-                gate.limits.clone_from(current);
-                "the export has the current ones"
-            } else {
-                "correct them before you apply the export"
-            };
-            self.warnings.insert(format!("some jobs declare outdated limits for {id}; {advice}"));
+            gate.limits.clone_from(current);
+            self.warnings.insert(format!(
+                "some jobs declare outdated limits for {id}; the export has the current ones"
+            ));
         }
     }
 }

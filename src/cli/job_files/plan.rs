@@ -5,11 +5,8 @@ use std::path::PathBuf;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use prost::Message as _;
-use raftsman_client::JobClient;
 use raftsman_domain::JobSet;
-use raftsman_protocol::gate::{BREAKERS, BREAKERS_LEVEL};
-use raftsman_protocol::workflow::uses_workflow_fields;
-use raftsman_protocol::{Reason, pb};
+use raftsman_protocol::pb;
 
 use super::SET_DEFAULT;
 use super::cluster::Cluster;
@@ -23,52 +20,8 @@ use crate::common::pagination::page_size;
 /// Half of the API's limits for one call, so that a batch does not delay other commands for long.
 pub(super) const BATCH_JOBS_MAX: usize = 500;
 const BATCH_BYTES_MAX: usize = 2 << 20;
-/// The feature level that introduced job sets.
-const JOB_SETS_LEVEL: u32 = raftsman_domain::level::JOB_SETS;
-/// The feature level that introduced steps, sharding and routes.
-const WORKFLOWS_LEVEL: u32 = raftsman_domain::level::WORKFLOWS;
-/// The feature level that introduced renames, declared suspensions, and gates and calendars of job sets.
-pub(super) const COMPOSITION_LEVEL: u32 = raftsman_domain::level::COMPOSITION;
 /// The days of assumed calendars and the fallback gates in one call. The API accepts 16,384 of each.
 const BATCH_ENTRIES_MAX: usize = 10_000;
-
-/// Checks that the cluster knows every field in the files. An older JobTracker would silently ignore the others.
-pub(super) async fn require_feature_level(
-    client: &JobClient,
-    files: &JobFiles,
-    flags: &SetFlags,
-) -> Result<(), Failure> {
-    client.require_feature_level(JOB_SETS_LEVEL, "job files").await?;
-    match require_later_levels(client, files, flags).await {
-        // A scoped viewer has no way to read the level, but cannot change anything either.
-        Err(Failure::Cluster(error)) if error.reason() == Some(Reason::PermissionDenied) => {
-            warn(
-                "the token cannot read the cluster's feature level; an older cluster ignores the fields that it does not know",
-            );
-            Ok(())
-        }
-        checked => checked,
-    }
-}
-
-async fn require_later_levels(client: &JobClient, files: &JobFiles, flags: &SetFlags) -> Result<(), Failure> {
-    if flags.all_sets || files.needs_apply() {
-        let features = "renamed_from, suspended, --all-sets, and gates and calendars in job files";
-        client.require_feature_level(COMPOSITION_LEVEL, features).await?;
-    }
-    if files.resources.values().any(|entry| entry.resource.has_breaker()) {
-        client.require_feature_level(BREAKERS_LEVEL, BREAKERS).await?;
-    }
-    if files.definitions.iter().any(|definition| uses_workflow_fields(&definition.job)) {
-        client
-            .require_feature_level(WORKFLOWS_LEVEL, "steps, shards, labels, a sticky key or may_spawn")
-            .await?;
-    }
-    for definition in &files.definitions {
-        crate::gate::require_job_support(client, &definition.job).await?;
-    }
-    Ok(())
-}
 
 /// The flags that `apply` and `diff` share.
 #[derive(Debug, Default, clap::Args)]

@@ -107,10 +107,6 @@ impl Resource {
         })
     }
 
-    pub(super) fn has_breaker(&self) -> bool {
-        matches!(self, Resource::Gate(gate) if gate.limits.as_ref().is_some_and(|limits| limits.breaker.is_some()))
-    }
-
     pub(super) fn id(&self) -> ResourceId {
         match self {
             Resource::Gate(gate) => ResourceId::gate(&gate.node_group, &gate.name),

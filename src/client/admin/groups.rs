@@ -2,7 +2,7 @@
 
 use pb::node_service_client::NodeServiceClient;
 use raftsman_connection::MESSAGE_BYTES_MAX;
-use raftsman_domain::{NodeGroup, level};
+use raftsman_domain::NodeGroup;
 use raftsman_protocol::pb;
 
 use crate::{CallChannel, ClientError, JobClient};
@@ -112,16 +112,13 @@ impl Group {
     }
 
     /// Cancels the one-shot jobs that have never started, and returns their number. Schedules, on-demand jobs, retries,
-    /// parked runs, steps and jobs that are submitted during the call stay. It requires feature level 19.
+    /// parked runs, steps and jobs that are submitted during the call stay.
     ///
     /// # Errors
     /// If the cluster rejects the request or is unavailable. The jobs are cancelled in batches, so some may have been
     /// cancelled already; call again for the rest.
     #[doc(alias("empty", "drain", "purge", "flush", "obliterate"))]
     pub async fn cancel_waiting(&self, reason: &str) -> Result<u64, ClientError> {
-        self.client
-            .require_feature_level(level::V0_1_3, "cancelling the waiting jobs of a node group")
-            .await?;
         let (mut cancelled, mut token) = (0, String::new());
         loop {
             let call = |via, idempotency| {

@@ -1,9 +1,7 @@
 //! Reads a job's progress and new log lines, and resolves its failures.
 
-use raftsman_domain::level;
 use raftsman_protocol::pb;
 
-use crate::feature_level::level_too_low;
 use crate::{ClientError, JobClient, JobRef, jobs};
 
 /// The state of a job, for a page that shows it.
@@ -58,7 +56,7 @@ impl JobClient {
     }
 
     /// Returns up to 1,000 log lines of a job (`42.0`) or a run (`42.0/3`) that were written after `cursor`. An empty cursor
-    /// begins at the first line. It requires feature level 19.
+    /// begins at the first line.
     ///
     /// ```no_run
     /// # async fn example(client: raftsman::JobClient) -> Result<(), raftsman::ClientError> {
@@ -81,20 +79,14 @@ impl JobClient {
     /// [`ClientError::Refused`] if the job or run does not exist, or the cursor belongs to another one.
     pub async fn logs_after(&self, id: &str, cursor: &str) -> Result<LogPage, ClientError> {
         use pb::get_logs_request::Target;
-        let feature = "reading a log after a cursor";
-        self.require_level_to_read(level::V0_1_3, feature).await?;
         let target = if id.contains('/') { Target::RunId(id.into()) } else { Target::JobId(id.into()) };
         let after = if cursor.is_empty() { "start" } else { cursor }.to_owned();
         let page =
             self.logs(pb::GetLogsRequest { target: Some(target), after, ..Default::default() }).await?;
-        // An older JobTracker ignores the field.
-        if page.cursor.is_empty() {
-            return Err(ClientError::Refused(level_too_low(feature)));
-        }
         Ok(LogPage { lines: page.entries, cursor: page.cursor, at_end: page.at_end, ended: page.ended })
     }
 
-    /// Retries the last FAILED or DEAD run of a job as a new run. It requires feature level 19.
+    /// Retries the last FAILED or DEAD run of a job as a new run.
     ///
     /// # Errors
     /// If the cluster rejects the request or is unavailable. A job without an open failure has the outcome NOT_DEAD.
@@ -105,7 +97,6 @@ impl JobClient {
             JobRef::Id(id) => LastDeadOf::JobId(id),
             JobRef::Task { node_group, task_id } => LastDeadOf::Task(JobRef::key(node_group, task_id)),
         });
-        self.require_feature_level(level::V0_1_3, "retrying a failed job").await?;
         self.retry_with(pb::RetryRequest { last_dead_of, include_failed: true, ..Default::default() }).await
     }
 
@@ -127,8 +118,7 @@ impl JobClient {
                 request.last_dead_of = Some(LastDeadOf::Task(JobRef::key(node_group, task_id)));
             }
         }
-        request.include_failed =
-            request.last_dead_of.is_some() && self.has_feature_level(level::V0_1_3).await?;
+        request.include_failed = request.last_dead_of.is_some();
         let call = |via, idempotency| {
             let request = pb::DismissRunRequest { idempotency, ..request.clone() };
             async move { jobs(via).dismiss_run(request).await }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use pb::calendar_service_client::CalendarServiceClient;
 use pb::schedule_service_client::ScheduleServiceClient;
 use raftsman_connection::MESSAGE_BYTES_MAX;
-use raftsman_domain::{FieldError, NodeGroup, Timestamp, level};
+use raftsman_domain::{FieldError, NodeGroup, Timestamp};
 use raftsman_protocol::{Reason, pb, read_duration, read_timestamp, timestamp};
 
 use crate::schedules::{check_schedules, unique_request_id};
@@ -83,7 +83,7 @@ impl Schedules {
     }
 
     /// Creates or changes the schedule with the job's task id. A change keeps the runs that are due or executing, and a
-    /// suspended schedule stays suspended. The job is never saved in the FailStore. It requires feature level 19.
+    /// suspended schedule stays suspended. The job is never saved in the FailStore.
     ///
     /// # Errors
     /// If the job has no task id, is neither a cron nor a repeat job, or is rejected like any other submit. Also if
@@ -101,7 +101,6 @@ impl Schedules {
             job = job.node_group(selected);
         }
         check_schedules(std::slice::from_ref(&job))?;
-        self.client.require_feature_level(level::V0_1_3, "changing a schedule without losing a run").await?;
         if self.client.0.caller.recording.is_none() {
             // The submit would replace a job of any type.
             self.active_schedule(&job.job().node_group, &job.job().task_id).await?;

@@ -215,12 +215,6 @@ impl FailStoreContents {
         let (waiting, dead_letters) = spool::read_contents(directory)?;
         Ok(FailStoreContents { waiting, dead_letters })
     }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub fn look(directory: &Path) -> Result<FailStoreContents, FailStoreError> {
-        FailStoreContents::read(directory)
-    }
 }
 
 /// Receives the result of a saved job. The value is `None` until the job has been sent.

@@ -16,7 +16,6 @@ use super::{DeadLetter, FailStoreHandle};
 use crate::ClientError;
 use crate::batches::{CommitResult, split_response};
 use crate::counters::AtomicCounters;
-use crate::feature_level::{level_of_jobs, unsupported};
 use crate::handle::rejection_error;
 use crate::retry::{RetryingCaller, Route};
 use crate::session::Sequences;
@@ -83,21 +82,9 @@ pub(crate) async fn replay(
 
 impl FailStoreHandle {
     async fn send_next(&self, caller: &RetryingCaller, sequences: &Sequences) -> Result<(), ReplayDelay> {
-        let Some(mut batch) = self.with_state(|state| state.spool.next_request()).await? else {
+        let Some(batch) = self.with_state(|state| state.spool.next_request()).await? else {
             return Err(ReplayDelay::AllHeld);
         };
-        // A batch that has a key has already passed this check.
-        if batch.key.is_none()
-            && let Some(needed) = level_of_jobs(&batch.jobs)
-            && !sequences.has_level(caller, caller.deadline(), needed).await.map_err(cluster_delay)?
-        {
-            batch.keep_one_level();
-            if let Some(needed) =
-                level_of_jobs(&batch.jobs).filter(|needed| !sequences.has_seen_level(*needed))
-            {
-                return self.settle_all(batch, unsupported(needed), false).await;
-            }
-        }
         let (batch, key) = match batch.key.clone() {
             Some(key) => (batch, key),
             None => {

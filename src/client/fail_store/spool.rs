@@ -16,7 +16,6 @@ use raftsman_protocol::{RpcError, pb, truncate_utf8};
 use super::record::{BatchMark, DeadJob, DeadSubmission, RecordKey, SavedSubmission};
 use super::{DeadLetter, FailStoreStats};
 use crate::batches::{BATCH_BYTES_MAX, BATCH_JOBS_MAX};
-use crate::feature_level::level_of_job;
 
 /// The maximum length of a dead letter's error message.
 const MESSAGE_BYTES_MAX: usize = 256;
@@ -79,19 +78,6 @@ impl PendingBatch {
     /// Returns the submission number and index of each job.
     pub(super) fn positions(&self) -> impl Iterator<Item = (u64, usize)> {
         self.submissions.iter().flat_map(|(number, _, jobs)| (0..*jobs).map(|index| (*number, index)))
-    }
-
-    /// Shortens a batch without a key, so that all its jobs need the same feature level.
-    pub(super) fn keep_one_level(&mut self) {
-        let first = self.jobs.first().map(level_of_job);
-        let alike = self.jobs.iter().take_while(|job| Some(level_of_job(job)) == first).count();
-        while self.jobs.len() > alike && self.submissions.len() > 1 {
-            let removed = self.submissions.pop().map_or(0, |(_, _, jobs)| jobs);
-            self.jobs.truncate(self.jobs.len() - removed);
-        }
-        if let Some((last, ..)) = self.submissions.last() {
-            self.last_record = RecordKey::Submission(*last).number();
-        }
     }
 }
 
@@ -161,9 +147,7 @@ impl Spool {
     ) -> Result<Vec<(u64, usize)>, SpoolError> {
         // The number must not depend on the content, because two submissions can have the same task id.
         let first = self.next;
-        let parts = jobs.chunk_by(|one, next| {
-            tried.is_some() || (one.node_group == next.node_group && level_of_job(one) == level_of_job(next))
-        });
+        let parts = jobs.chunk_by(|one, next| tried.is_some() || one.node_group == next.node_group);
         let (mut records, mut positions) = (Vec::<(u64, Bytes)>::new(), Vec::new());
         for (number, part) in (first..).zip(parts) {
             let saved =

@@ -5,10 +5,9 @@ use raftsman_domain::workflow::WORKFLOW_KIND;
 use raftsman_domain::{FieldError, OnConflict, WarningCode};
 use raftsman_protocol::{RpcError, pb, read_duration, read_timestamp};
 
-use crate::feature_level::PLANS;
 use crate::{ClientError, Submit, jobs};
 
-/// Whether a submit would start a finished schedule again. Only a cluster without dry runs needs the comparisons below.
+/// Whether a submit would start a finished schedule again. The comparisons below serve where a dry run is impossible.
 pub(super) async fn would_repeat(schedule: &Submit, stored: &pb::StoredJob) -> Result<bool, ClientError> {
     let (Some(spec), Some(_), Some(Repeat(_))) = (&stored.spec, stored.end_time, &schedule.job().schedule)
     else {
@@ -24,10 +23,6 @@ pub(super) async fn would_repeat(schedule: &Submit, stored: &pb::StoredJob) -> R
             return Ok(has_same_kind_and_steps(&job, spec) && has_finished(&job, stored));
         }
         (job.payload, job.params) = (spec.payload.clone(), spec.params.clone());
-    }
-    if !client.supports(PLANS).await? {
-        let has_same_input = job.payload == spec.payload && job.params == spec.params;
-        return Ok(has_same_input && has_same_kind_and_steps(&job, spec) && has_finished(&job, stored));
     }
     let call = |via| {
         let request =

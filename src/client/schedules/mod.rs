@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use futures_util::{StreamExt as _, stream};
 use raftsman_connection::{Backoff, LogThrottle};
-use raftsman_domain::{FieldError, OnConflict, level};
+use raftsman_domain::{FieldError, OnConflict};
 use raftsman_protocol::{Reason, RpcError, pb};
 
 use super::{ClientError, JobClient, JobHandle, JobRef, Submit};
@@ -20,7 +20,7 @@ const REGISTRATIONS_MAX: usize = 16;
 impl JobClient {
     /// Creates or replaces cron and repeat jobs, each named by its task id. An identical schedule is left alone and a
     /// suspended one stays suspended, so every replica of an application can call this at every start. A changed repeat
-    /// job keeps its next time and the used part of its count, from feature level 18 on. The call keeps trying
+    /// job keeps its next time and the used part of its count. The call keeps trying
     /// while the cluster is unavailable. A schedule that has no occurrence left is logged and skipped, and has no handle.
     ///
     /// # Errors
@@ -109,8 +109,7 @@ async fn register_once(mut schedule: Submit) -> Result<Option<JobHandle>, Client
         raftsman_log::info!(task_id = schedule.job().task_id, "skipping a schedule that has finished");
         return Ok(None);
     }
-    let is_repeat = matches!(schedule.job().schedule, Some(pb::job::Schedule::Repeat(_)));
-    if is_repeat && schedule.client().has_feature_level(level::URL_JOBS).await? {
+    if matches!(schedule.job().schedule, Some(pb::job::Schedule::Repeat(_))) {
         return submit(schedule.continuing()).await;
     }
     submit(schedule.on_conflict(OnConflict::Replace)).await

@@ -7,10 +7,9 @@ use std::time::Duration;
 use pb::schedule_service_client::ScheduleServiceClient;
 use raftsman_connection::LogThrottle;
 use raftsman_domain::{FieldError, Identity};
-use raftsman_protocol::{Reason, duration, pb, read_duration};
+use raftsman_protocol::{duration, pb, read_duration};
 
 use super::{register_all, submit};
-use crate::feature_level::level_too_low;
 use crate::{ClientError, JobClient, JobRef, Submit};
 
 /// The values of `prune_after` that the cluster accepts.
@@ -49,8 +48,8 @@ impl ScheduleSet {
         self
     }
 
-    /// Registers the schedules, and keeps declaring them until `shutdown` completes. Failed declarations, as below feature
-    /// level 14, are logged and retried.
+    /// Registers the schedules, and keeps declaring them until `shutdown` completes. Failed declarations are logged and
+    /// retried.
     ///
     /// # Errors
     /// If an option is invalid, or for the reasons of [`JobClient::register_schedules`].
@@ -99,11 +98,7 @@ impl ScheduleSet {
             async move { ScheduleServiceClient::new(via).declare_schedules(request).await }
         };
         let caller = &self.client.0.caller;
-        let response = caller.call(caller.deadline(), call).await.map_err(|error| match error.reason() {
-            // Released servers do not have this call.
-            Some(Reason::Unsupported) => ClientError::Refused(level_too_low("schedule sets")),
-            _ => error,
-        })?;
+        let response = caller.call(caller.deadline(), call).await?;
         for pb::TaskKey { node_group, task_id } in &response.pruned {
             raftsman_log::info!(node_group, task_id, "pruned a schedule that is no longer declared");
         }

@@ -10,9 +10,8 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::key_order::CallNumber;
 use super::{Context, QueuedSubmit, Waiter};
-use crate::feature_level::level_of_job;
+use crate::ClientError;
 use crate::retry::ATTEMPT_TIME_MIN;
-use crate::{ClientError, JobClient};
 
 /// The leader never splits a request, so a larger one would delay other node groups. It would save 3% of the CPU time.
 pub(super) const JOBS_MAX: usize = 128;
@@ -75,7 +74,10 @@ impl Batch {
         } else {
             let start_by = deadline - ATTEMPT_TIME_MIN.min(self.deadline_spread);
             if Instant::now() >= start_by || timeout_at(start_by, self.prepare()).await.is_err() {
-                self.fail(&ClientError::NotDone(caller.unsent_error()), |_| true);
+                let error = ClientError::NotDone(caller.unsent_error());
+                for submit in self.submits.drain(..) {
+                    let _ = submit.reply.send(Err(batches.count_failure(error.clone())));
+                }
             }
         }
         let mut awaited = self.submits.into_iter().filter(|submit| !submit.reply.is_closed()).peekable();
@@ -89,34 +91,18 @@ impl Batch {
         }
     }
 
-    async fn prepare(&mut self) {
+    async fn prepare(&self) {
         self.context.batches.caller.link.target().await;
         self.admit_ordered().await;
     }
 
-    /// Waits for the limiter and checks the feature level. Callers that did this before they queued would lose their order.
-    async fn admit_ordered(&mut self) {
+    /// Waits for the limiter. Callers that did this before they queued would lose their order.
+    async fn admit_ordered(&self) {
         let admitted_at =
             self.submits.iter().filter_map(|submit| Some(submit.ordered.as_ref()?.admitted_at)).max();
         let Some(admitted_at) = admitted_at else { return };
         if admitted_at > Instant::now() {
             sleep_until(admitted_at).await;
-        }
-        let client = self.submits.iter().find_map(|submit| submit.ordered.as_ref()?.client.upgrade());
-        let Some(client) = client.map(JobClient) else { return };
-        let needs = |submit: &QueuedSubmit| (level_of_job(&submit.job), submit.job.has_metadata());
-        // A cluster that supports the most demanding job supports all of them.
-        while let Some(index) = (0..self.submits.len()).max_by_key(|index| needs(&self.submits[*index])) {
-            let needed = needs(&self.submits[index]);
-            let supported = client.require_job_support(std::slice::from_ref(&*self.submits[index].job)).await;
-            let Err(error) = supported else { return };
-            self.fail(&error, |submit| needs(submit) == needed);
-        }
-    }
-
-    fn fail(&mut self, error: &ClientError, is_affected: impl Fn(&QueuedSubmit) -> bool) {
-        for submit in self.submits.extract_if(.., |submit| is_affected(submit)) {
-            let _ = submit.reply.send(Err(self.context.batches.count_failure(error.clone())));
         }
     }
 }

@@ -11,8 +11,8 @@ mod batch;
 mod key_order;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use raftsman_connection::current_execution;
@@ -21,9 +21,9 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
+use super::ClientError;
 use super::batches::{BatchItem, BatchSender};
 use super::counters::AtomicCounters;
-use super::{ClientError, Inner, JobClient};
 use batch::Batch;
 use key_order::{CallNumber, KeyOrder};
 
@@ -57,7 +57,6 @@ struct Ordered {
     claim: Arc<Claim>,
     /// When the submit limiter allows the job to be sent.
     admitted_at: Instant,
-    client: Weak<Inner>,
 }
 
 /// Decides the race between a batch that takes a submit and a caller whose deadline passes.
@@ -156,20 +155,14 @@ impl Submitter {
     }
 
     /// Submits a job after all earlier ones that share an order key with it.
-    pub(super) async fn submit_ordered(
-        &self,
-        job: Box<pb::Job>,
-        client: &JobClient,
-        admitted_at: Instant,
-    ) -> JobResult {
+    pub(super) async fn submit_ordered(&self, job: Box<pb::Job>, admitted_at: Instant) -> JobResult {
         let batches = &self.context.batches;
         let deadline = admitted_at + batches.caller.request_timeout;
         let (reply, mut response) = oneshot::channel();
         let (queue, claim) = (self.queue(&job.node_group), Arc::new(Claim::default()));
         let keys = order_keys(&job).collect();
         self.context.enter(keys, |call| {
-            let ordered =
-                Ordered { call, claim: Arc::clone(&claim), admitted_at, client: Arc::downgrade(&client.0) };
+            let ordered = Ordered { call, claim: Arc::clone(&claim), admitted_at };
             Waiter::Shared(QueuedSubmit {
                 job,
                 reply,

@@ -5,11 +5,10 @@ use std::pin::Pin;
 use bytes::Bytes;
 use raftsman_domain::FieldError;
 use raftsman_protocol::payload::encode_sorted;
-use raftsman_protocol::{Reason, pb};
+use raftsman_protocol::pb;
 use serde::Serialize;
 
 use super::workflows;
-use crate::feature_level::{CHECKPOINTS, level_too_low};
 use crate::{ClientError, JobClient, JobRef};
 
 /// A signal that has not been sent yet. Await it to send it.
@@ -28,7 +27,7 @@ pub struct Signal {
 
 impl JobClient {
     /// Prepares a signal for a run (`42.0/3`), or for a job's only active run. The payload is encoded as JSON of at
-    /// most 64 KiB. The run keeps the signal until it receives it. It requires feature level 16.
+    /// most 64 KiB. The run keeps the signal until it receives it.
     pub fn signal(&self, to: impl Into<JobRef>, name: impl Into<String>, payload: impl Serialize) -> Signal {
         // A request id requires the same bytes from every process.
         let payload = encode_sorted(&payload)
@@ -77,22 +76,13 @@ impl JobClient {
         };
         let request =
             pb::ListCheckpointsRequest { target: Some(target), name: name.into(), ..Default::default() };
-        let listed =
-            self.read(request, async |via, request| workflows(via).list_checkpoints(request).await).await;
-        // An older JobTracker restricts the calls that it does not know to admins.
-        if listed.as_ref().is_err_and(|error| {
-            matches!(error.reason(), Some(Reason::Unsupported | Reason::PermissionDenied))
-        }) {
-            self.require_feature_level(CHECKPOINTS, "checkpoints").await?;
-        }
-        listed
+        self.read(request, async |via, request| workflows(via).list_checkpoints(request).await).await
     }
 
     /// Retries a finished run (`42.0/3`), or a job's last dead run, without its checkpoints, signals and finished steps.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] if the cluster is below feature level 16. [`ClientError::NotDone`] or
-    /// [`ClientError::Unknown`] if the request times out.
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     pub async fn retry_from_start(&self, of: impl Into<JobRef>) -> Result<pb::RetryResponse, ClientError> {
         use pb::retry_request::LastDeadOf;
         let mut request = pb::RetryRequest { from_start: Some(true), ..Default::default() };
@@ -103,16 +93,7 @@ impl JobClient {
                 request.last_dead_of = Some(LastDeadOf::Task(JobRef::key(node_group, task_id)));
             }
         }
-        self.require_checkpoints_level("a retry from the start").await?;
         self.retry_with(request).await
-    }
-
-    async fn require_checkpoints_level(&self, feature: &str) -> Result<(), ClientError> {
-        let caller = &self.0.caller;
-        match self.0.sequences.has_level(caller, caller.deadline(), CHECKPOINTS).await? {
-            true => Ok(()),
-            false => Err(ClientError::Refused(level_too_low(feature))),
-        }
     }
 }
 
@@ -133,7 +114,6 @@ impl Signal {
             JobRef::Task { node_group, task_id } => Target::Task(JobRef::key(node_group, task_id)),
         };
         let request = pb::SignalRequest { target: Some(target), name, payload: payload?, idempotency: None };
-        client.require_checkpoints_level("signals").await?;
         let call = |via, idempotency| {
             let request = pb::SignalRequest { idempotency, ..request.clone() };
             async move { workflows(via).signal(request).await }

@@ -6,7 +6,6 @@ use pb::workflow_service_client::WorkflowServiceClient;
 use raftsman_connection::MESSAGE_BYTES_MAX;
 use raftsman_protocol::pb;
 
-use super::feature_level::{COMPOSITION, WORKFLOWS};
 use super::retry::Route;
 use super::{CallChannel, ClientError, JobClient, JobRef, Step, Submit, jobs};
 
@@ -107,8 +106,8 @@ impl JobClient {
     /// `idempotency`.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] if the job is not periodic, the range is invalid, or the cluster is below feature
-    /// level 9. [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
+    /// [`ClientError::Refused`] if the job is not periodic or the range is invalid. [`ClientError::NotDone`] or
+    /// [`ClientError::Unknown`] if the request times out.
     pub async fn backfill(&self, request: pb::BackfillRequest) -> Result<pb::BackfillResponse, ClientError> {
         let call = |via, idempotency| {
             let request = pb::BackfillRequest { idempotency, ..request.clone() };
@@ -120,14 +119,12 @@ impl JobClient {
     /// Stops a run of a workflow. Unlike [`JobClient::terminate`], it lets the steps run that run always or on failure.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] if the cluster is below feature level 13. [`ClientError::NotDone`] or
-    /// [`ClientError::Unknown`] if the request times out.
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     pub async fn terminate_with_cleanup(
         &self,
         run_id: &str,
         reason: &str,
     ) -> Result<pb::TerminateResponse, ClientError> {
-        self.require_feature_level(COMPOSITION, "stopping a workflow with its cleanup steps").await?;
         let call = |via, idempotency| {
             let request = pb::TerminateRequest {
                 run_id: run_id.into(),
@@ -143,16 +140,13 @@ impl JobClient {
     /// Retries a finished run of a workflow, and reruns or skips some of its steps.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] if a step does not exist or the cluster is below feature level 9.
+    /// [`ClientError::Refused`] if a step does not exist.
     /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     pub async fn retry_steps(
         &self,
         run_id: &str,
         steps: RetrySteps,
     ) -> Result<pb::RetryResponse, ClientError> {
-        if steps != RetrySteps::default() {
-            self.require_session_level(WORKFLOWS, self.0.caller.deadline()).await?;
-        }
         let RetrySteps { rerun: rerun_steps, skip: skip_steps } = steps;
         self.retry_with(pb::RetryRequest {
             run_id: run_id.into(),

@@ -36,11 +36,9 @@ pub struct Options {
     /// How long a run waits for a TaskTracker. Without a limit, an outage would end with a burst of overlapping runs.
     /// The default depends on the line's schedule.
     pub start_deadline: Option<Millis>,
-    /// Whether `RANDOM_DELAY` becomes a spread, which requires feature level 10.
-    pub use_spread: bool,
-    /// Whether jobs report their output, as cron mails it. It requires feature level 18.
+    /// Whether jobs report their output, as cron mails it.
     pub report_output: bool,
-    /// Whether a success closes a job's earlier failures. It requires feature level 19.
+    /// Whether a success closes a job's earlier failures.
     pub closes_failures_on_success: bool,
     /// Whether a line's own exit code is an ordinary failure, although its job is at most once.
     pub exit_is_failure: bool,
@@ -57,7 +55,6 @@ impl Default for Options {
             kind: "sh".into(),
             zone: CronZone { name: None, dst: DstRule::Auto },
             start_deadline: None,
-            use_spread: false,
             report_output: false,
             closes_failures_on_success: false,
             exit_is_failure: false,
@@ -279,7 +276,7 @@ impl Planner<'_> {
     /// Returns the spread that replaces `RANDOM_DELAY`.
     fn spread(&self, source: &Source<'_>) -> Option<Millis> {
         let minutes: u64 = self.cronie_setting(source, "RANDOM_DELAY")?.parse().ok()?;
-        let is_carried = self.options.use_spread && (1..=RANDOM_DELAY_MINUTES_MAX).contains(&minutes);
+        let is_carried = (1..=RANDOM_DELAY_MINUTES_MAX).contains(&minutes);
         is_carried.then(|| Millis::from_secs(minutes * 60))
     }
 

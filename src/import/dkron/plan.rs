@@ -34,9 +34,9 @@ pub struct Options {
     /// The time zone of the Dkron servers, for schedules that specify none, and the DST rule.
     pub zone: CronZone,
     pub retry_delay: Millis,
-    /// Whether jobs may have a start and an end time, which requires feature level 10.
+    /// Whether jobs may have a start and an end time.
     pub use_start_and_end: bool,
-    /// Whether jobs of the `http` executor call their URL without a script, which requires feature level 18.
+    /// Whether jobs of the `http` executor call their URL without a script.
     pub use_http_jobs: bool,
 }
 

@@ -14,7 +14,6 @@ use raftsman_protocol::pb;
 use tokio::task::JoinSet;
 
 use super::state::{Halt, State};
-use super::waits::RACE_ADVICE;
 use crate::workflow::LinkError;
 use crate::{JobContext, JobResult};
 
@@ -179,12 +178,8 @@ impl<'a> Checkpoints<'a> {
         action: &str,
         request: pb::WriteCheckpointRequest,
     ) -> JobResult<pb::WriteCheckpointResponse> {
-        let (context, is_concurrent) = (self.context, !request.concurrent_waits.is_empty());
         let response = self.call(action, request).await;
         let response = response.map_err(|error| self.state.halt(Halt::Failed(error)))?;
-        if is_concurrent && !response.compared_waits {
-            context.biz_logger().warn(format_args!("the cluster takes one wait at a time; {RACE_ADVICE}"));
-        }
         if response.park {
             return Err(self.state.halt(Halt::Parked(format!("parked to {action}"))));
         }
@@ -195,7 +190,7 @@ impl<'a> Checkpoints<'a> {
     }
 
     /// Sends a request in the name of this execution, without acting on the response.
-    pub(super) async fn call(
+    async fn call(
         self,
         action: &str,
         request: pb::WriteCheckpointRequest,

@@ -9,7 +9,6 @@ use anyhow::bail;
 use bytes::Bytes;
 
 use super::calls::Checkpoints;
-use super::waits::RACE_ADVICE;
 use crate::session::CUT_OFF_GRACE;
 use crate::{JobContext, JobError, JobResult, StopCause};
 
@@ -148,7 +147,8 @@ impl Checkpoints<'_> {
     }
 
     fn reject_race(self) -> anyhow::Error {
-        self.reject(format!("the job left a `receive` unfinished after a timer; {RACE_ADVICE}"))
+        self.reject("the job left a `receive` unfinished after a timer; waits race only if they begin together, so otherwise use \
+             `receive` with a timeout".into())
     }
 }
 

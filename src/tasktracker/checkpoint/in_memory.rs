@@ -8,7 +8,6 @@ use pb::CheckpointKind as Kind;
 use pb::write_checkpoint_request::Operation;
 use raftsman_protocol::pb;
 
-use super::receive_any::LEVEL_PROBE;
 use crate::workflow::LinkError;
 
 /// The checkpoints and signals of a run in a test. Pass it to [`TestJob::checkpoints`](crate::testing::TestJob::checkpoints)
@@ -87,9 +86,6 @@ impl TestCheckpoints {
         mut request: pb::WriteCheckpointRequest,
     ) -> Result<pb::WriteCheckpointResponse, LinkError> {
         let run = &mut *self.run();
-        if request.keep_running && request.operation == Some(LEVEL_PROBE) {
-            return Ok(pb::WriteCheckpointResponse { compared_waits: true, ..Default::default() });
-        }
         if !matches!(
             request.operation,
             Some(Operation::Result(_) | Operation::Cursor(_) | Operation::AtMostOnce(_))

@@ -49,7 +49,7 @@ impl JobContext {
     ///
     /// # Errors
     /// An error of `work` is returned unchanged and stores nothing. The run fails permanently if the name was already
-    /// used, the value does not fit its type or 64 KiB of JSON, or the cluster is below feature level 16. After such an
+    /// used, or the value does not fit its type or 64 KiB of JSON. After such an
     /// error, or if the execution is no longer current, it cannot succeed, even if the runner ignores the error. After
     /// a stop request, `work` is not started and the error is [`JobError::Cancelled`].
     /// An error waits for the task's other running calls, for up to 80% of the grace period, because `try_join!` would
@@ -128,7 +128,7 @@ impl JobContext {
     }
 
     /// Like [`JobContext::receive`], for the first of several signals. Await the returned value to get that signal's name and
-    /// payload, which are the same in every later execution. The other signals stay unread. It requires feature level 17.
+    /// payload, which are the same in every later execution. The other signals stay unread.
     pub fn receive_any<T: DeserializeOwned>(
         &self,
         signals: impl IntoIterator<Item = impl Into<String>>,

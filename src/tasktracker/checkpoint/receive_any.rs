@@ -7,24 +7,13 @@
 use std::collections::BTreeSet;
 use std::marker::PhantomData;
 use std::pin::Pin;
-use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use pb::write_checkpoint_request::Operation;
 use raftsman_domain::checkpoint::name_problem;
-use raftsman_protocol::pb;
 use serde::de::DeserializeOwned;
 
 use super::OpenWait;
-use super::calls::{Checkpoints, request};
-use super::state::Halt;
-use crate::workflow::LinkError;
 use crate::{JobContext, JobResult};
-
-/// A snooze that is too long to be accepted. With `keep_running`, a cluster that compares waits ignores it. An older one
-/// rejects it. Neither changes the run.
-pub(super) const LEVEL_PROBE: Operation =
-    Operation::Snooze(prost_types::Duration { seconds: 367 * 86_400, nanos: 0 });
 
 /// A wait for the first of several signals, whose payload is a `T`. See [`JobContext::receive_any`].
 #[derive(Debug)]
@@ -78,24 +67,6 @@ impl<T: DeserializeOwned + 'static> IntoFuture for ReceiveAny<T> {
             let winner = open?.finish().await?;
             Ok(Received { payload: context.decode_checkpoint(&name, &winner.value)?, signal: winner.signal })
         })
-    }
-}
-
-impl Checkpoints<'_> {
-    /// Fails the run unless the cluster compares concurrent waits. An older one would park the run on the lead member alone.
-    pub(super) async fn require_concurrent_waits(self, name: &str) -> JobResult {
-        let probe = pb::WriteCheckpointRequest { keep_running: true, ..request("", LEVEL_PROBE) };
-        match self.call(&format!("receive a signal at checkpoint {name:?}"), probe).await {
-            Ok(response) if response.compared_waits => {
-                self.state.compares_waits.store(true, SeqCst);
-                Ok(())
-            }
-            Ok(_) | Err(LinkError::Rejected(_)) => Err(self.reject(format!(
-                "checkpoint {name:?}: receive_any needs feature level 17; upgrade all JobTrackers, then run \
-                 `raftsman cluster finish-upgrade`"
-            ))),
-            Err(error @ LinkError::Interrupted(_)) => Err(self.state.halt(Halt::Failed(error))),
-        }
     }
 }
 

@@ -32,8 +32,6 @@ pub(super) struct State {
     pub(super) turn: RwLock<()>,
     pub(super) names: Mutex<Names>,
     pub(super) waits: Mutex<WaitOrder>,
-    /// Whether the cluster has confirmed that it compares concurrent waits.
-    pub(super) compares_waits: AtomicBool,
     pub(super) has_job_failed: AtomicBool,
     pub(super) has_job_ended: AtomicBool,
     /// Whether a stop has kept work from starting.

@@ -141,12 +141,6 @@ impl WaitOrder {
         self.undecided().all(|(name, _)| self.predecessor(name).is_some())
     }
 
-    /// Returns the name of an undecided `receive_any` with several signals.
-    pub(super) fn undecided_choice(&self) -> Option<String> {
-        let has_several = |name: &&String| self.choices.get(*name).is_some_and(|signals| signals.len() > 1);
-        self.undecided().map(|(name, _)| name).find(has_several).cloned()
-    }
-
     fn undecided(&self) -> impl Iterator<Item = &(String, Operation)> {
         self.open.iter().filter(|(name, _)| self.outcome(name).is_none())
     }

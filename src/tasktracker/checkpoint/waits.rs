@@ -1,6 +1,5 @@
 //! Runs a wait, a receive or a snooze until it is over or has parked the run. `wait_order` orders concurrent ones.
 
-use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use parking_lot::MutexGuard;
@@ -15,8 +14,6 @@ use super::wait_order::{HEAD_START, WaitOrder};
 use super::{ENCLOSING_ONCE, SignalTimeout};
 use crate::{JobContext, JobResult};
 
-pub(super) const RACE_ADVICE: &str =
-    "waits race only if they begin together on an upgraded cluster; otherwise use `receive` with a timeout";
 const IDLE_WARNING: &str = "the run parks for its remaining waits; if they have lost a race, cancel them, or do the later work in `once`";
 /// How long a wait pauses for one concurrent `once`. The limit ends a deadlock.
 const ONCE_PAUSE_MAX: Duration = Duration::from_secs(600);
@@ -199,18 +196,13 @@ async fn send_pending(context: JobContext, idle_time: Duration) -> JobResult<boo
     checkpoints.check_job_is_running()?;
     checkpoints.state.check()?;
     let has_once = checkpoints.state.names.lock().running_once().is_some();
-    let (pending, are_preceded, choice) = {
+    let (pending, are_preceded) = {
         let order = order();
-        (order.pending(), order.are_pending_preceded(), order.undecided_choice())
+        (order.pending(), order.are_pending_preceded())
     };
     let Some(((name, operation), others)) = pending.split_first().filter(|_| !has_once && is_due()) else {
         return Ok(false);
     };
-    if let Some(choice) = choice.filter(|_| !checkpoints.state.compares_waits.load(SeqCst)) {
-        checkpoints.require_concurrent_waits(&choice).await?;
-        // The open waits may have changed during the call, so the caller starts again.
-        return Ok(true);
-    }
     let keep_running = are_preceded && !order().may_park(idle_time);
     if are_preceded && !keep_running {
         context.biz_logger().warn(IDLE_WARNING);

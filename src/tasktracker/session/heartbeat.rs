@@ -16,8 +16,6 @@ const UNACKNOWLEDGED_MAX: usize = 64;
 pub(super) struct Heartbeats {
     pub(super) interval: Millis,
     pub(super) stop_working_after: Millis,
-    /// Whether the cluster accepts heartbeats beside the stream.
-    pub(super) may_poll: bool,
     sequence: u64,
     next_at: Millis,
     /// The sequence number and send time of each unacknowledged heartbeat on this stream.
@@ -32,7 +30,6 @@ impl Heartbeats {
         Heartbeats {
             interval,
             stop_working_after,
-            may_poll: false,
             sequence: 0,
             next_at: Millis::ZERO,
             unacknowledged,

@@ -108,11 +108,11 @@ pub(super) struct Session {
     returned: BTreeMap<pb::ReturnReason, Vec<u64>>,
     heartbeats: Heartbeats,
     grace: Millis,
-    /// The limit of each string of an error origin. It is 0 while the cluster accepts none.
+    /// The limit of each string of an error origin.
     origin_bytes_max: u32,
-    /// The size up to which an execution's last log lines are sent in its result. It is 0 for an older cluster.
+    /// The size up to which an execution's last log lines are sent in its result.
     result_lines_bytes_max: usize,
-    /// The limit of a progress message. It is 0 while the cluster accepts none.
+    /// The limit of a progress message.
     progress_message_bytes_max: usize,
     lines: LogBuffer,
     lines_due: Option<Millis>,
@@ -325,6 +325,7 @@ impl Session {
             pid: self.info.pid,
             labels: self.info.labels.clone(),
             process_number: self.info.process_number,
+            ..Default::default()
         })));
     }
 
@@ -385,7 +386,6 @@ impl Session {
                 .filter(|received| !received.is_zero())
                 .unwrap_or(or)
         };
-        self.heartbeats.may_poll = welcome.accepts_heartbeat_polls;
         self.heartbeats.interval = duration(welcome.heartbeat_interval, self.heartbeats.interval);
         self.heartbeats.stop_working_after =
             duration(welcome.stop_working_after, self.heartbeats.stop_working_after);

@@ -38,7 +38,7 @@ impl Session {
             effects.push(Effect::Send(ToCluster::Pull(pb::Pull { free_slots })));
         }
         if self.heartbeats.due_at() <= now {
-            if self.heartbeats.may_poll && self.heartbeats.awaits_acknowledgement() {
+            if self.heartbeats.awaits_acknowledgement() {
                 effects.push(Effect::RenewLease(Box::new(self.heartbeat_poll())));
             }
             effects.push(Effect::Send(ToCluster::Heartbeat(self.heartbeat(now))));

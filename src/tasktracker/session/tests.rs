@@ -659,19 +659,13 @@ fn backlog_is_sent_in_smaller_parts_while_streams_end_before_an_acknowledgement(
 fn late_acknowledgements_lead_to_renewals_that_extend_the_lease() {
     let mut scenario = Scenario::new(2);
     scenario.on(Event::Opened);
-    let welcome = pb::Welcome {
-        session_id: "1.0".into(),
-        term: 1,
-        accepts_heartbeat_polls: true,
-        ..Default::default()
-    };
+    let welcome = pb::Welcome { session_id: "1.0".into(), term: 1, ..Default::default() };
     assert_eq!(scenario.receive(FromCluster::Welcome(welcome)), "pull 2");
     scenario.push(1, 1);
     assert_eq!(scenario.advance_to(2_500), "1000: renew 1.0; 2000: renew 1.0");
     scenario.on(Event::LeaseRenewed(Millis::new(2_000)));
     assert!(!scenario.advance_to(8_999).contains("stop"));
     assert!(scenario.advance_to(9_000).contains("stop"));
-    assert_eq!(Scenario::attached(2).advance_to(2_500), "", "an older cluster must get no poll");
 }
 
 #[test]

@@ -20,9 +20,10 @@ impl WorkflowCalls {
         self.emits.push((request.first, request.items.len()));
         match self.faults.pop_front() {
             Some(reason) => Err(RpcError::not_applied(reason, "injected")),
-            None => {
-                Ok(pb::EmitResponse { items: request.first + request.items.len() as u32, feature_level: 0 })
-            }
+            None => Ok(pb::EmitResponse {
+                items: request.first + request.items.len() as u32,
+                ..Default::default()
+            }),
         }
     }
 }
@@ -88,33 +89,6 @@ async fn batches_are_retried_and_committed_before_the_success_is_reported() {
 }
 
 #[tokio::test]
-async fn returned_step_fails_if_an_older_jobtracker_ignores_its_options() {
-    async fn plan(context: JobContext, _: Produce) -> JobResult {
-        context.return_steps([pb::Step { optional: Some(true), ..Default::default() }]).await;
-        Ok(())
-    }
-    let mut node = FakeNode::start().await;
-    node.leadership.announce(node.server.address, 1);
-    let _tracker = Tracker::start(&[&node], |builder| builder.register(plan));
-    let mut session = node.session().await;
-    session.hello().await;
-    session.welcome(1).await;
-    let job = pb::JobPush {
-        execution: 5 << 20,
-        term: 1,
-        kind: "produce".into(),
-        payload: "0".into(),
-        ..Default::default()
-    };
-    session.send(FromCluster::Push(pb::Push { jobs: vec![job] })).await;
-    let result = session.result().await;
-    assert!(
-        result.action() == pb::Action::ExecuteFailed && result.error.contains("feature level 13"),
-        "{result:?}"
-    );
-}
-
-#[tokio::test]
 async fn execution_with_a_lost_batch_does_not_succeed() {
     for (reason, action) in [
         (Reason::WorkflowRejected, pb::Action::ExecuteFailed),
@@ -140,12 +114,10 @@ async fn mark_is_retried_until_the_cluster_itself_confirms_or_rejects_it() {
     session.welcome(1).await;
     let echo = |execution| Ok(pb::WriteCheckpointResponse { execution, ..Default::default() });
     let error = |reason, text: &str| Err(RpcError::not_applied(reason, text));
-    let for_admins = "this call requires a token that has the role admin";
     for (execution, response, action, text) in [
         (1, echo(1), pb::Action::ExecuteSuccess, ""),
         (2, error(Reason::ExecutionUnknown, "fenced"), pb::Action::ExecuteException, "fenced"),
-        (3, error(Reason::Unsupported, "unknown"), pb::Action::ExecuteFailed, "upgrade"),
-        (4, error(Reason::PermissionDenied, for_admins), pb::Action::ExecuteFailed, "upgrade"),
+        (3, error(Reason::Unsupported, "unknown"), pb::Action::ExecuteFailed, "unknown"),
     ] {
         node.calls.lock().unwrap().writes = [echo(0), response].into();
         let job = pb::JobPush {

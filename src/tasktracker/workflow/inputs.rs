@@ -114,9 +114,7 @@ impl Inputs {
     #[cfg(feature = "cli")]
     pub(crate) async fn id_if_longer_than(&mut self, count: i32) -> JobResult<Option<String>> {
         let id = self.read_page(count).await?;
-        let parent = self.context.parent().filter(|_| self.page_token.is_some());
-        // Earlier releases send no id. There, the inputs depend only on the parent's run and the step.
-        Ok(parent.map(|parent| if id.is_empty() { format!("{} {}", parent.run_id, parent.step) } else { id }))
+        Ok((self.context.parent().is_some() && self.page_token.is_some()).then_some(id))
     }
 
     /// Reads the next page, if there is one, and returns its `inputs_id`.

@@ -12,9 +12,6 @@ use pb::task_tracker_service_client::TaskTrackerServiceClient;
 use raftsman_connection::{
     Backoff, ClusterConnection, ClusterView, GrpcChannel, LogThrottle, MESSAGE_BYTES_MAX, Target,
 };
-use raftsman_protocol::workflow::{
-    STEP_OPTIONS, STEP_OPTIONS_LEVEL, uses_approvers, uses_signals_or_at_most_once, uses_step_options,
-};
 use raftsman_protocol::{Reason, RpcError, pb};
 use tonic::{Response, Status};
 
@@ -27,8 +24,6 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// How long the write of a checkpoint is retried after a stop request.
 const STORE_GRACE: Duration = Duration::from_secs(1);
-/// Identifies the denial of a call for admins, if the JobTracker is too old to list the required roles.
-const ADMIN_REQUIRED: &str = "requires a token that has the role admin";
 
 /// The identity and drain state of a TaskTracker, and the destination of its executions' calls.
 #[derive(Debug)]
@@ -108,30 +103,7 @@ impl WorkflowLink {
                     let request = request.clone();
                     async move { TaskTrackerServiceClient::new(channel).emit(request).await }
                 };
-                let level = retry(connection, context, "send the items or steps", Duration::ZERO, call)
-                    .await?
-                    .feature_level;
-                // An older JobTracker ignores these options. Failing the execution discards the steps.
-                let features = [
-                    (
-                        request.steps.iter().any(pb::Step::calls_url),
-                        "steps that call a URL",
-                        raftsman_domain::level::URL_JOBS,
-                    ),
-                    (uses_step_options(&request.steps), STEP_OPTIONS, STEP_OPTIONS_LEVEL),
-                    (uses_approvers(&request.steps), "steps with approvers", pb::Job::HEALTH_LEVEL),
-                    (
-                        uses_signals_or_at_most_once(&request.steps),
-                        "steps with a signal or at_most_once",
-                        pb::Job::CHECKPOINTS_LEVEL,
-                    ),
-                ];
-                let missing = features.into_iter().find(|(is_used, _, needed)| *is_used && level < *needed);
-                if let Some((_, feature, needed)) = missing {
-                    return Err(LinkError::Rejected(format!(
-                        "{feature} need feature level {needed}; finish the upgrade of the cluster"
-                    )));
-                }
+                retry(connection, context, "send the items or steps", Duration::ZERO, call).await?;
             }
             Destination::Memory(memory) => memory.emitted.lock().push(request),
         }
@@ -162,7 +134,11 @@ impl WorkflowLink {
                 memory.inputs_read.fetch_add(inputs.len(), Ordering::Relaxed);
                 let next_page_token =
                     rest.next().map(|_| (first + inputs.len()).to_string()).unwrap_or_default();
-                Ok(pb::ReadInputsResponse { inputs, next_page_token, ..Default::default() })
+                let inputs_id = context
+                    .parent()
+                    .map(|parent| format!("{} {}", parent.run_id, parent.step))
+                    .unwrap_or_default();
+                Ok(pb::ReadInputsResponse { inputs, next_page_token, inputs_id })
             }
         }
     }
@@ -253,12 +229,6 @@ where
         if error.reason == Reason::ExecutionUnknown {
             return Err(LinkError::Interrupted(why));
         }
-        if needs_upgrade(&error) {
-            return Err(LinkError::Rejected(format!(
-                "cannot {action}: the cluster does not support this yet; upgrade all JobTrackers, then run \
-                 `raftsman cluster finish-upgrade` ({error})"
-            )));
-        }
         if !error.is_temporary() && !error.is_denial() {
             return Err(LinkError::Rejected(why));
         }
@@ -273,15 +243,6 @@ where
             () = tokio::time::sleep(pause) => {}
         }
     }
-}
-
-fn needs_upgrade(error: &RpcError) -> bool {
-    // An older JobTracker restricts the calls that it does not know to admins.
-    let is_restricted = match error.required_roles()[..] {
-        [] => error.reason == Reason::PermissionDenied && error.message.contains(ADMIN_REQUIRED),
-        ref roles => roles == ["admin"],
-    };
-    is_restricted || !error.is_foreign() && matches!(error.reason, Reason::Unsupported | Reason::NodeBehind)
 }
 
 async fn attempt<T>(

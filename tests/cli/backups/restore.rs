@@ -69,20 +69,6 @@ fn held_jobs_are_listed_released_and_dropped_without_affecting_others() {
 }
 
 #[test]
-fn held_jobs_of_an_older_snapshot_can_be_released_before_the_upgrade_is_finished() {
-    let node = Node::new("n1");
-    let process = node.start(&[]);
-    node.wait_for("cluster init --feature-level 11");
-    node.wait_for("group list");
-    let id = node.ok("job submit invoice -o id");
-    save_and_lose(&node, process);
-    let _process = restore(&node, "hold");
-    assert_eq!(node.ok("job list --held -o id"), id);
-    node.ok("job bulk resume --held --yes");
-    assert_eq!(node.ok("job list --state ready -o id"), id);
-}
-
-#[test]
 fn node_whose_files_were_deleted_can_still_save_a_snapshot() {
     let node = Node::new("n1");
     let mut process = node.start_cluster(&[]);

@@ -81,7 +81,7 @@ fn without_leader(fault: Fault) -> Vec<Case> {
         ("cluster digest --min-index 2", 0, "instead of"),
         ("log export", 0, "\"index\":2"),
         ("snapshot save stale.snapshot --stale", 0, "saved from n"),
-        ("alarm list --here", 0, "instead of"),
+        ("alarm list --local", 0, "instead of"),
         ("node log-level info --node n2", 0, "n2"),
         ("alarm test pager", 1, "could not notify pager"),
         ("node info n2", 0, "n2"),

@@ -18,14 +18,13 @@ use raftsman_protocol::pb;
 use super::plan::{print_plan, print_warnings};
 use super::step_warnings::step_warnings;
 use super::wait::Waiter;
-use super::workflow_flags::require_support;
 use crate::GlobalOptions;
 use crate::common::connect::{jobs, random_request_id};
 use crate::common::failure::{CommandResult, Failure};
 use crate::common::json::enum_name;
 use crate::common::output::{print_stderr, warn};
 use output::{Submitted, explain_outcome};
-pub(crate) use worker_check::WorkerCheck;
+use worker_check::WorkerCheck;
 
 pub(crate) use flags::{Backoff, JITTER_PERCENT_DEFAULT, Misfire, backoff, misfire};
 pub(super) use flags::{Submit, name_and_value, secret_param};
@@ -50,11 +49,8 @@ impl Submit {
         let (task_id, schedule) = (job.task_id.clone(), job.schedule.clone());
 
         let client = global.connect.client().await?;
-        client.require_metadata_support(std::slice::from_ref(&job)).await?;
-        require_support(&client, &job).await?;
         let idempotency = Some(pb::Idempotency { request_id, ..Default::default() });
         if preview.dry_run {
-            preview.require_support(&client).await?;
             let request = pb::SubmitJobRequest { job: Some(job), idempotency, dry_run: true };
             let response =
                 client.call(request, async |via, request| jobs(via).submit_job(request).await).await?;

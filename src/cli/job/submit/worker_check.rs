@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::{Either, ready, select};
 use raftsman_client::{ClientError, JobClient};
-use raftsman_domain::http_request::{HTTP_KIND, V2_FIELD_NAMES, V2_LABEL, needs_v2};
+use raftsman_domain::http_request::HTTP_KIND;
 use raftsman_protocol::pb;
 
 use crate::common::connect::nodes;
@@ -20,23 +20,12 @@ const GRACE_PERIOD: Duration = Duration::from_millis(500);
 type Labels = BTreeMap<String, String>;
 
 /// The kinds that a job needs, each with its labels, by node group.
-pub(crate) struct WorkerCheck(BTreeMap<String, BTreeSet<(String, Labels)>>);
+pub(super) struct WorkerCheck(BTreeMap<String, BTreeSet<(String, Labels)>>);
 
 impl WorkerCheck {
     pub(super) fn of(job: &pb::Job) -> WorkerCheck {
         let mut check = WorkerCheck(BTreeMap::new());
-        check.add(&job.node_group, (&job.kind, &job.payload), &job.labels, &job.steps);
-        check
-    }
-
-    /// Checks only the calls that older workers cannot make, because one new field can take a working schedule away from them.
-    pub(crate) fn of_new_requests<'a>(jobs: impl Iterator<Item = &'a pb::Job>) -> WorkerCheck {
-        let mut check = WorkerCheck(BTreeMap::new());
-        jobs.for_each(|job| check.add(&job.node_group, (&job.kind, &job.payload), &job.labels, &job.steps));
-        check.0.retain(|_, needs| {
-            needs.retain(|(_, labels)| labels.contains_key(V2_LABEL.0));
-            !needs.is_empty()
-        });
+        check.add(&job.node_group, &job.kind, &job.labels, &job.steps);
         check
     }
 
@@ -58,28 +47,19 @@ impl WorkerCheck {
         Ok(response)
     }
 
-    fn add(&mut self, group: &str, (kind, payload): (&str, &[u8]), labels: &Labels, steps: &[pb::Step]) {
+    fn add(&mut self, group: &str, kind: &str, labels: &Labels, steps: &[pb::Step]) {
         // Workflows, timers and plain approvals need no TaskTracker themselves.
         if steps.is_empty() && !kind.is_empty() {
-            let mut labels = labels.clone();
-            if kind == HTTP_KIND && needs_v2(payload) {
-                labels.insert(V2_LABEL.0.into(), V2_LABEL.1.into());
-            }
-            self.0.entry(group.into()).or_default().insert((kind.into(), labels));
+            self.0.entry(group.into()).or_default().insert((kind.into(), labels.clone()));
         }
         for step in steps {
             let step_group = if step.node_group.is_empty() { group } else { &step.node_group };
             let required = if step.labels.is_empty() && step_group == group { labels } else { &step.labels };
-            self.add(
-                step_group,
-                (&step.kind, step.payload.as_deref().unwrap_or_default()),
-                required,
-                &step.steps,
-            );
+            self.add(step_group, &step.kind, required, &step.steps);
         }
     }
 
-    pub(crate) async fn warnings(&self, client: &JobClient) -> Vec<String> {
+    async fn warnings(&self, client: &JobClient) -> Vec<String> {
         let mut warnings = Vec::new();
         for (group, needs) in &self.0 {
             let request = pb::ListNodesRequest {
@@ -117,15 +97,6 @@ fn warning(group: &str, kind: &str, labels: &Labels, online: &[pb::Node]) -> Opt
         ));
     }
     if online.iter().any(|node| accepts(&node)) {
-        let mut own_labels = labels.clone();
-        if own_labels.remove(V2_LABEL.0).is_some() {
-            return warning(group, kind, &own_labels, online).or_else(|| {
-                Some(format!(
-                    "no online TaskTracker in node group {group:?} knows {V2_FIELD_NAMES}, so the job waits for one of \
-                     version 0.1.3 or later"
-                ))
-            });
-        }
         let required: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
         return Some(format!(
             "no online TaskTracker in node group {group:?} offers the labels {:?} for kind {kind:?}, so the job \
@@ -173,19 +144,6 @@ mod tests {
         assert_eq!(warning("ci", "build", &Labels::new(), &node(false)), None);
         assert!(warning("ci", "build", &Labels::new(), &node(true)).unwrap().contains("are drained"));
         assert!(warning("ci", HTTP_KIND, &Labels::new(), &node(false)).unwrap().contains("--allow-url"));
-    }
-
-    #[test]
-    fn request_with_expectations_needs_a_worker_that_knows_them() {
-        let job = pb::Job {
-            kind: HTTP_KIND.into(),
-            payload: r#"{"log_response":true}"#.into(),
-            ..Default::default()
-        };
-        let (kind, labels) = WorkerCheck::of(&job).0[""].first().unwrap().clone();
-        let node = |labels| [pb::Node { kinds: vec![HTTP_KIND.into()], labels, ..Default::default() }];
-        assert!(warning("ci", &kind, &labels, &node(Labels::new())).unwrap().contains("0.1.3 or later"));
-        assert_eq!(warning("ci", &kind, &labels, &node(labels.clone())), None);
     }
 
     #[test]

@@ -72,11 +72,7 @@ fn meaning(section: &Section, field: &Field) -> String {
         return short.description.to_owned();
     }
     let text = comment(descriptors(section, field.path).last().unwrap());
-    // Such a sentence may refer to the next fields of the proto file, whose order differs.
-    let sentences =
-        text.split_inclusive(". ").filter(|sentence| !sentence.starts_with("Requires feature level"));
-    let text =
-        sentences.collect::<String>().trim_end().replace("With `sharding`", "With shards or a broadcast");
+    let text = text.trim_end().replace("With `sharding`", "With shards or a broadcast");
     match section.words().find(|(_, long_forms)| long_forms.contains(&field.path)) {
         Some((word, _)) => format!("The long form of `{word}`. {text}"),
         None if field.path == "secret_params" => {

@@ -9,8 +9,7 @@ use super::command::SETTINGS;
 use super::mapping::Mapping;
 use crate::job_files::tree::{Entry, Node, Problem};
 
-/// Warns about a job that names another gate than the default one, and so does not get the default key. Some releases
-/// did give it that key.
+/// Warns about a job that names another gate than the default one, and so does not get the default key.
 pub(super) fn lost_gate_key(own: &Node, defaults: &Node, merged: &Mapping) -> Option<Problem> {
     let key = &defaults.entry("gate")?.value.entry("key")?.value;
     let gate = &merged.given("gate")?.value;

@@ -4,7 +4,7 @@ use raftsman_domain::{JobId, JobPatch, Millis};
 use raftsman_protocol::pb;
 
 use super::super::plan::{BATCH_JOBS_MAX, SetFlags};
-use super::in_memory::{DAY, MONTH, NEWEST_LEVEL, RELEASED_LEVEL, TestCluster};
+use super::in_memory::{DAY, MONTH, NEWEST_LEVEL, STORED_LEVEL, TestCluster};
 use super::read;
 
 const DAILY: &str = "cron: {expression: '@daily'}";
@@ -57,7 +57,7 @@ fn declaring(name: &str, limit: i32) -> String {
 #[test]
 fn tuning_repeats_no_job_even_in_the_first_apply_after_an_upgrade() {
     for (level, wait) in
-        [RELEASED_LEVEL, NEWEST_LEVEL].into_iter().flat_map(|level| [(level, DAY), (level, MONTH)])
+        [STORED_LEVEL, NEWEST_LEVEL].into_iter().flat_map(|level| [(level, DAY), (level, MONTH)])
     {
         let it = TestCluster::at_level(level);
         it.expect("", "jobs: [{task_id: a, run_timeout: 1h}]", "1 created");
@@ -65,7 +65,7 @@ fn tuning_repeats_no_job_even_in_the_first_apply_after_an_upgrade() {
         it.state().wait(wait);
         assert_eq!(it.state().jobs().is_empty(), wait == MONTH);
         it.state().raise_level(NEWEST_LEVEL);
-        let is_unknown = (level, wait) == (RELEASED_LEVEL, MONTH);
+        let is_unknown = (level, wait) == (STORED_LEVEL, MONTH);
         it.fork().expect(
             "",
             "jobs: [{task_id: a, payload: new}]",
@@ -332,7 +332,6 @@ fn an_end_before_the_next_multiple_of_a_past_first_time_is_reported() {
     let repeat = "repeat: {interval: 300d, first_time: '2029-12-01T00:00:00Z'}";
     let file = format!("jobs: [{{task_id: a, {repeat}, end_time: '2030-02-01T00:00:00Z'}}]");
     cluster().expect("", &file, "no occurrence");
-    TestCluster::at_level(RELEASED_LEVEL).expect("", &file, "1 created");
 }
 
 #[test]

@@ -16,8 +16,8 @@ use super::super::{ExportArgs, FileFormat};
 use crate::common::failure::Failure;
 use crate::common::output::spool::Spool;
 
-/// The last released level without renames, declared suspensions and hashes of a job's work.
-pub(super) const RELEASED_LEVEL: u32 = raftsman_domain::level::HISTORY_BYTES;
+/// Stored jobs of this level have no renames, declared suspensions or hashes of their work. Tests write them, and upgrade.
+pub(super) const STORED_LEVEL: u32 = raftsman_domain::level::HISTORY_BYTES;
 pub(super) const NEWEST_LEVEL: u32 = InMemoryCluster::NEWEST_LEVEL;
 pub(super) const DAY: Millis = Millis::from_secs(86_400);
 /// Longer than retention keeps an ended job.
@@ -102,10 +102,6 @@ impl Cluster for TestCluster {
 
     async fn revisions(&self, job_id: &str) -> Result<Vec<pb::Revision>, Failure> {
         Ok(self.state().revisions(job_id.parse().unwrap()))
-    }
-
-    async fn has_level(&self, level: u32) -> bool {
-        self.state().level() >= level
     }
 
     async fn gates(&self) -> Result<Vec<pb::Gate>, Failure> {

@@ -176,7 +176,7 @@ fn output_is_reported_on_request_unless_mailto_is_empty() {
 #[test]
 fn random_delay_becomes_a_spread_if_it_is_valid() {
     let text = "RANDOM_DELAY=30\n@daily a\nRANDOM_DELAY=0\n@daily b\nRANDOM_DELAY=1441\n@daily c\n";
-    let entries = plan(&[file(USER, text)], &Options { use_spread: true, ..options() }, NOW).entries;
+    let entries = plan(&[file(USER, text)], &options(), NOW).entries;
     let found: Vec<_> = entries.iter().map(|entry| (job(entry).spread, entry.notes.len())).collect();
     assert_eq!(found, [(Some(duration(Millis::from_secs(1800))), 0), (None, 0), (None, 1)]);
 }
@@ -205,8 +205,7 @@ fn dialect_decides_about_backslashes_quoted_values_and_the_settings_of_cronie() 
     for (dialect, command, value, zone) in
         [(Dialect::Cronie, r"echo a\\b", "'b' ", "Asia/Tokyo"), (Dialect::Debian, r"echo a\b", "b", "UTC")]
     {
-        let entries =
-            plan(&[file(USER, text)], &Options { dialect, use_spread: true, ..options() }, NOW).entries;
+        let entries = plan(&[file(USER, text)], &Options { dialect, ..options() }, NOW).entries;
         let (source, _) = recover_command(&job(&entries[0]).payload).expect("the script is compiled");
         assert_eq!((source.command.as_str(), &source.env["A"]), (command, &EnvValue::Text(value.into())));
         assert_eq!(schedule(&entries[0]).time_zone, zone);

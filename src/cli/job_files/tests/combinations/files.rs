@@ -22,7 +22,7 @@ const TUNING: &[&str] = &[
     "need_feedback: true, submit_node_group: clients#",
 ];
 /// In the remaining templates, `#` is tuning too. An entry that starts with `!` needs the newest feature level.
-/// With `!!`, it is only a candidate in cases that reach the level of checkpoints, so that the other cases stay the same.
+/// With `!!`, it is left out of [`Templates::Basic`].
 const SCHEDULES: &[&str] = &[
     "real_time: {}",
     "trigger_time: '2030-01-01T06:00:00Z'",
@@ -69,6 +69,14 @@ pub(super) struct Job {
     shape: &'static str,
 }
 
+/// Which templates a case chooses from. The seeds of regressions depend on the basic list.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Templates {
+    Basic,
+    #[default]
+    All,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Files {
     pub(super) jobs: Vec<Job>,
@@ -77,7 +85,7 @@ pub(super) struct Files {
     /// The set of the calendar `office`, and the day of its holiday.
     pub(super) calendar: Option<(&'static str, u32)>,
     pub(super) has_newest_level: bool,
-    pub(super) reaches_checkpoints: bool,
+    pub(super) templates: Templates,
     pub(super) has_breakers: bool,
     defaults: BTreeMap<&'static str, u32>,
     tuning: u32,
@@ -162,8 +170,11 @@ impl Files {
     }
 
     fn template(&mut self, rng: &mut Rng, all: &[&'static str]) -> &'static str {
-        let all: Vec<_> =
-            all.iter().copied().filter(|it| self.reaches_checkpoints || !it.starts_with("!!")).collect();
+        let all: Vec<_> = all
+            .iter()
+            .copied()
+            .filter(|it| self.templates == Templates::All || !it.starts_with("!!"))
+            .collect();
         let chosen = Some(pick(rng, &all))
             .filter(|it| self.has_newest_level || !it.starts_with('!'))
             .unwrap_or(all[0]);

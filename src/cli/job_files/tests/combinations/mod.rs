@@ -13,12 +13,12 @@ use raftsman_protocol::pb::{self, ApplyOutcome};
 use raftsman_test_seeds::Seeds;
 
 use super::super::changes::Changes;
-use super::super::plan::{COMPOSITION_LEVEL, SetFlags};
+use super::super::plan::SetFlags;
 use super::super::read::{JobFiles, read_sources};
 use super::super::source::Source;
 use super::super::tree::{Budget, EXPANSION_BYTES_MAX};
-use super::in_memory::{DAY, MONTH, NEWEST_LEVEL, RELEASED_LEVEL, TestCluster, refusals};
-use files::{Files, GATES, pick};
+use super::in_memory::{DAY, MONTH, NEWEST_LEVEL, STORED_LEVEL, TestCluster, refusals};
+use files::{Files, GATES, Templates, pick};
 
 const SEEDS: u64 = 64;
 const ROUNDS: u8 = 3;
@@ -41,48 +41,36 @@ const REQUIRED: &[&str] = &[
     "outdated declaration exported",
 ];
 
-/// Rare cases in which a suspension meets the end of a schedule. The seeds generate them only at level 15.
+/// Rare cases in which a suspension meets the end of a schedule. The seeds generate them only with the basic templates.
 const REGRESSIONS: [u64; 2] = [1099, 1451];
 
 #[test]
 fn apply_converges() {
     let seeds = Seeds::select(0..SEEDS);
-    let (mut faults, reached) = run(seeds.iter(), NEWEST_LEVEL);
-    faults.extend(run(REGRESSIONS.into_iter(), pb::Job::HEALTH_LEVEL).0);
+    let (mut faults, reached) = run(seeds.iter(), Templates::All);
+    faults.extend(run(REGRESSIONS.into_iter(), Templates::Basic).0);
     assert!(faults.is_empty(), "{}", Vec::from_iter(faults.into_values()).join("\n\n"));
     let missing: Vec<_> = REQUIRED.iter().filter(|state| !reached.contains(**state)).collect();
     assert!(!seeds.are_complete() || missing.is_empty(), "no case reached {missing:?}");
 }
 
-/// Shows that the checks can fail.
-#[test]
-#[ignore = "slow"]
-fn faults_of_the_released_feature_level_are_found() {
-    let found = Vec::from_iter(run(0..SEEDS, RELEASED_LEVEL).0.into_keys());
-    for rule in [
-        "only new work creates a job again",
-        "valid files apply",
-        "an export applies",
-        "a rollback of the priority leaves gates alone",
-    ] {
-        assert!(found.contains(&rule), "{rule} is not among {found:?}");
-    }
-}
-
 /// Returns the first case that breaks each rule, and the states that the cases reached.
-fn run(seeds: impl Iterator<Item = u64>, level: u32) -> (BTreeMap<&'static str, String>, BTreeSet<String>) {
+fn run(
+    seeds: impl Iterator<Item = u64>,
+    templates: Templates,
+) -> (BTreeMap<&'static str, String>, BTreeSet<String>) {
     let (mut faults, mut reached) = (BTreeMap::new(), BTreeSet::new());
     for seed in seeds {
         let mut case = Case {
             rng: Rng::with_seed(seed),
-            cluster: TestCluster::at_level(if seed % 3 == 0 { RELEASED_LEVEL } else { level }),
+            cluster: TestCluster::at_level(if seed % 3 == 0 { STORED_LEVEL } else { NEWEST_LEVEL }),
             files: Files::default(),
             applied: BTreeMap::new(),
             suspended_by_hand: BTreeSet::new(),
             history: Vec::new(),
             reached: &mut reached,
         };
-        if let Err((rule, details)) = case.run(level) {
+        if let Err((rule, details)) = case.run(templates) {
             println!("seed {seed} breaks \"{rule}\"");
             faults.entry(rule).or_insert_with(|| {
                 format!("RAFTSMAN_SEED={seed} breaks \"{rule}\": {details}\n{}", case.history.join("\n"))
@@ -146,14 +134,14 @@ fn read(texts: &[String]) -> JobFiles {
 }
 
 impl Case<'_> {
-    fn run(&mut self, level: u32) -> Checked {
-        self.files.has_newest_level = self.cluster.state().level() >= COMPOSITION_LEVEL;
-        self.files.has_breakers = self.cluster.state().level() >= raftsman_protocol::gate::BREAKERS_LEVEL;
-        self.files.reaches_checkpoints = level >= pb::Job::CHECKPOINTS_LEVEL;
+    fn run(&mut self, templates: Templates) -> Checked {
+        self.files.has_newest_level = self.cluster.state().level() == NEWEST_LEVEL;
+        self.files.has_breakers = self.files.has_newest_level;
+        self.files.templates = templates;
         (0..self.rng.u8(2..4)).for_each(|_| self.files.add_job(&mut self.rng));
         for round in 0..ROUNDS {
             (0..self.rng.u8(1..5)).for_each(|_| self.files.edit(&mut self.rng));
-            let is_old = self.cluster.state().level() < level;
+            let is_old = self.cluster.state().level() < NEWEST_LEVEL;
             if is_old {
                 self.prepare_upgrade();
             } else {
@@ -164,7 +152,7 @@ impl Case<'_> {
             }
             if is_old {
                 self.history.push("upgrade".into());
-                self.cluster.state().raise_level(level);
+                self.cluster.state().raise_level(NEWEST_LEVEL);
                 self.files.has_newest_level = true;
             }
         }

@@ -1,5 +1,5 @@
-//! Keeps the CLI's JSON compatible with released output where that differs from the HTTP API. Do not add to
-//! [`COMPAT_RULES`]: new fields have the same name in both.
+//! Defines where the JSON of the command line differs from that of the HTTP API. Do not add to
+//! [`SHAPE_RULES`]: new fields have the same name in both.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::JsonObject;
 
 /// One difference from the HTTP API. Field names are the protobuf names unless noted.
 #[derive(Clone, Copy, Debug)]
-enum CompatRule {
+enum ShapeRule {
     /// These enum values are printed in lower case.
     Lowercase(&'static [&'static str]),
     /// These string fields are printed even when empty.
@@ -33,12 +33,12 @@ enum CompatRule {
     Flattened(&'static str),
 }
 
-use CompatRule::{
+use ShapeRule::{
     Aliased, BytesAsText, Flattened, IfAbsent, KeepEmpty, Lifted, Lowercase, OmitZeros, OnlyWith, Renamed,
 };
 
 /// The rules for each message. They are applied in order.
-const COMPAT_RULES: &[(&str, &[CompatRule])] = &[
+const SHAPE_RULES: &[(&str, &[ShapeRule])] = &[
     ("Alarm", &[Lowercase(&["severity"]), KeepEmpty(&["id", "severity", "subject", "text", "unit"])]),
     ("AlarmTarget", &[KeepEmpty(&["kind"])]),
     (
@@ -82,34 +82,34 @@ const COMPAT_RULES: &[(&str, &[CompatRule])] = &[
     ),
 ];
 
-/// Applies the compatibility rules to a message that `protocol::json` has serialized.
-pub(super) fn as_released(message: &DynamicMessage, written: Object) -> JsonObject {
+/// Applies the rules to a message that `protocol::json` has serialized.
+pub(super) fn in_cli_shape(message: &DynamicMessage, written: Object) -> JsonObject {
     let inner = |(name, json): (String, Json)| {
         let json = match message.get_field_by_name(&name) {
-            Some(value) => inner_as_released(&value, json),
+            Some(value) => inner_in_cli_shape(&value, json),
             None => json,
         };
         (name, json)
     };
     let mut shown = JsonObject(written.0.into_iter().map(inner).collect());
     let of = message.descriptor();
-    let all = COMPAT_RULES.iter().filter(|(name, _)| *name == of.name()).flat_map(|(_, all)| *all);
-    all.for_each(|compat| compat.apply(message, &mut shown));
+    let all = SHAPE_RULES.iter().filter(|(name, _)| *name == of.name()).flat_map(|(_, all)| *all);
+    all.for_each(|rule| rule.apply(message, &mut shown));
     shown
 }
 
-fn inner_as_released(value: &Value, json: Json) -> Json {
+fn inner_in_cli_shape(value: &Value, json: Json) -> Json {
     match (value, json) {
-        (Value::Message(message), Json::Object(written)) => as_released(message, written).into(),
+        (Value::Message(message), Json::Object(written)) => in_cli_shape(message, written).into(),
         (Value::List(values), Json::List(written)) => {
             let each = values.iter().zip(written);
-            Json::List(each.map(|(value, json)| inner_as_released(value, json)).collect())
+            Json::List(each.map(|(value, json)| inner_in_cli_shape(value, json)).collect())
         }
         (_, json) => json,
     }
 }
 
-impl CompatRule {
+impl ShapeRule {
     fn apply(self, message: &DynamicMessage, shown: &mut JsonObject) {
         let members = &mut shown.0;
         match self {
@@ -141,14 +141,14 @@ impl CompatRule {
                     as_text(name, given, members);
                 }
             }
-            Renamed(name, compat) => {
+            Renamed(name, shown_name) => {
                 if let Some(json) = members.remove(name) {
-                    members.insert(compat.into(), json);
+                    members.insert(shown_name.into(), json);
                 }
             }
-            Aliased(name, compat) => {
+            Aliased(name, shown_name) => {
                 if let Some(json) = members.get(name).cloned() {
-                    members.insert(compat.into(), json);
+                    members.insert(shown_name.into(), json);
                 }
             }
             Lifted(from, name) => {
