@@ -9,7 +9,6 @@ use raftsman_domain::{FieldError, JobId, Millis, MisfirePolicy, Schedule, Timest
 use raftsman_state_machine::schema::calendar::CalendarRow;
 use raftsman_state_machine::schema::command::{JobPlan, SkippedRange};
 use raftsman_state_machine::schema::extension::PlanExtension;
-use raftsman_state_machine::schema::level::COMPOSITION;
 use raftsman_state_machine::schema::limits::PLAN_AHEAD_MIN;
 use raftsman_state_machine::schema::row::{JobRow, PeriodicRow};
 use raftsman_state_machine::{BaseError, Tables};
@@ -30,7 +29,6 @@ pub struct UnplannedJob {
     /// The row at the revision of `calendar`.
     pub row: Arc<PeriodicRow>,
     pub calendar: Option<Arc<CalendarRow>>,
-    pub feature_level: u32,
 }
 
 impl UnplannedJob {
@@ -46,7 +44,7 @@ impl UnplannedJob {
         if let Some(calendar) = &calendar {
             Arc::make_mut(&mut row).follow(calendar);
         }
-        Ok(Some(UnplannedJob { id, job, row, calendar, feature_level: tables.meta().feature_level }))
+        Ok(Some(UnplannedJob { id, job, row, calendar }))
     }
 
     /// Prepares the job's expression with its calendar, start and end, at the progress of its plan. Returns `None` if it is
@@ -74,7 +72,7 @@ pub fn plan_catching_panics(unplanned: &UnplannedJob, now: Timestamp) -> Option<
 
 /// Plans the next occurrences of one job. Returns `None` if it is not a cron job.
 pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
-    let UnplannedJob { id, job, row, feature_level, .. } = unplanned;
+    let UnplannedJob { id, job, row, .. } = unplanned;
     let Schedule::Cron(cron) = &job.spec.schedule else { return None };
     let Ok(calendar) = unplanned.prepared_cron()? else {
         // The expression was validated on submit. If this release cannot parse it although an older one
@@ -99,7 +97,7 @@ pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
     let overdue = calendar.moved_into_past(row.planned_until());
     let moved = overdue.filter(|_| from == row.planned_until()).filter(may_run_late);
     let (suspended, skipped) = match overdue {
-        Some(_) if moved.is_none() && *feature_level >= COMPOSITION => skip_moved(row, (suspended, skipped)),
+        Some(_) if moved.is_none() => skip_moved(row, (suspended, skipped)),
         Some(_) | None => (suspended, skipped),
     };
     let from = skipped.map_or(from, |range| range.last);
@@ -117,8 +115,7 @@ pub fn plan(unplanned: &UnplannedJob, now: Timestamp) -> Option<JobPlan> {
     }
     let mut plan = JobPlan { suspended, skipped, scheduled_times, ended, ..empty_plan(*id, row) };
     // Only an occurrence makes progress. Otherwise the time of an edit would decide which dates have had their turn.
-    let has_progressed =
-        *feature_level < COMPOSITION || skipped.is_some() || !calendar.is_still_pending(from);
+    let has_progressed = skipped.is_some() || !calendar.is_still_pending(from);
     // Another suspension takes the plan back to the last skipped time, so the progress must be known there too.
     let passed = suspended.map(|range| range.last).into_iter().chain(has_progressed.then_some(from));
     let progress = calendar.shift_progress(passed.chain(plan.scheduled_times.iter().copied()));
@@ -241,13 +238,7 @@ mod tests {
             resumed: None,
             extension: Sparse::default(),
         };
-        UnplannedJob {
-            id: JobId::default(),
-            job: Arc::new(job),
-            row: Arc::new(row),
-            calendar: None,
-            feature_level: COMPOSITION,
-        }
+        UnplannedJob { id: JobId::default(), job: Arc::new(job), row: Arc::new(row), calendar: None }
     }
 
     fn at(secs: u64) -> Timestamp {

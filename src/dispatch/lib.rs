@@ -23,9 +23,6 @@ use raftsman_domain::{ExecutionId, Kind, NodeGroup, RunId, SessionId};
 use raftsman_state_machine::schema::reply::Push;
 
 pub use assignment::ReadyCounts;
-// The name in earlier releases; see `compat.rs`.
-#[doc(hidden)]
-pub use cron_planner as planner;
 pub use expected_runs::ExpectedRuns;
 pub use routes::RoutedDemand;
 pub use tasktrackers::Load;

@@ -24,12 +24,11 @@ impl FieldError {
     }
 }
 
-/// The codes of violations. The released struct cannot get a field, so within a process a fixed phrase marks the code.
+/// The codes of violations. Within a process a fixed phrase marks the code.
 #[doc(hidden)]
 impl FieldError {
     /// The schedule is valid, but has no occurrence left.
     pub const NO_OCCURRENCE: &str = "NO_OCCURRENCE";
-    /// Released SDKs also match these two phrases, so they must not change.
     pub const LEAVES_NO_OCCURRENCE: &str = "leaves no occurrence";
     pub const NEVER_FIRES_AFTER: &str = "never fires after";
 

@@ -300,12 +300,6 @@ impl JobSpec {
             || self.extension.owner.as_ref().is_some_and(|owner| matches(owner.as_str()))
             || self.extension.tags.iter().any(|tag| matches(tag.as_str()))
     }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub fn has_grown(&self) -> bool {
-        self.uses_level_4_fields()
-    }
 }
 
 impl fmt::Display for JobType {

@@ -97,17 +97,6 @@ impl JobPatch {
         self
     }
 
-    /// Returns the patch without the fields that need feature level 9 or a later one.
-    pub fn without_workflow_fields(self) -> JobPatch {
-        self.limited_to_level(8)
-    }
-
-    /// Returns the patch without the fields that need feature level 10.
-    pub fn without_gate_fields(mut self) -> JobPatch {
-        self.extension.clear_levels(10..=10);
-        self
-    }
-
     /// The lowest feature level that knows all extension fields of the patch and of its steps; 0 if it uses none.
     pub fn level(&self) -> u32 {
         let steps = self.extension.workflow.iter().flatten().map(|workflow| workflow.level());
@@ -277,7 +266,7 @@ mod tests {
         sharded.extension.route = Route { labels, sticky_key: Some("acme".into()), pin: None }.unless_empty();
         assert_eq!(JobPatch::restoring(&sharded).applied_to(&cron()).as_ref(), Ok(&sharded));
         assert_eq!(JobPatch::restoring(&cron()).applied_to(&sharded), Ok(cron()));
-        assert_eq!(JobPatch::restoring(&cron()).without_workflow_fields().extension.level(), 8);
+        assert_eq!(JobPatch::restoring(&cron()).limited_to_level(8).extension.level(), 8);
         let mut pinned = cron();
         pinned.extension.route = Route { pin: Identity::new("a").ok(), ..Route::default() }.unless_empty();
         assert_eq!(JobPatch::restoring(&cron()).applied_to(&pinned).as_ref(), Ok(&pinned));

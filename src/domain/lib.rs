@@ -36,12 +36,9 @@ mod time;
 mod warning;
 pub mod workflow;
 
+pub use access::actor::{Actor, Principal};
 pub use access::{Right, Role, Scope};
 pub use action::{Action, Outcome};
-// The name in earlier releases; see `compat.rs`.
-#[doc(hidden)]
-pub use access::actor::Principal as Who;
-pub use access::actor::{Actor, Principal};
 pub use alarm::{AlarmRule, AlarmSeverity};
 pub use biz_log::{BizLogLevel, BizLogLine};
 pub use build_commit::{CommitSources, build_commit};

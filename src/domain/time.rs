@@ -43,12 +43,6 @@ impl Timestamp {
     pub const fn since(self, earlier: Timestamp) -> Millis {
         Millis(self.0.saturating_sub(earlier.0))
     }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub const fn has_after(self, duration: Millis) -> bool {
-        self.can_add(duration)
-    }
 }
 
 impl Millis {

@@ -50,7 +50,7 @@ pub use log_tail::{LogTail, LogTailError};
 pub use node::{
     CachedResponse, ClientPort, CommandError, Committed, ConnectionLimits, JobTracker, ListenAddresses,
     NodeEnvironment, NodeError, NodeOptions, OpenStore, PeerPort, ResponseCache, ResponseCacheKey,
-    SessionTimes, TlsOptions, queue_of,
+    SessionTimes, TlsOptions,
 };
 #[cfg(feature = "server")]
 pub use node_state::auth::ADMIN_TOKEN_FILE;
@@ -72,9 +72,4 @@ pub mod sso {
     };
 }
 
-// The names in earlier releases; see `compat.rs`.
 pub use raftsman_dispatch::client_notifier::{Subscription, WINDOW_DEFAULT, WINDOW_MAX};
-#[doc(hidden)]
-pub use session_messages as session;
-#[doc(hidden)]
-pub use tasktracker_info as introductions;

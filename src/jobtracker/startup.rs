@@ -15,7 +15,9 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use super::alarm;
-use super::background::{disk_guard, log_compaction, quota_refresh, state_compaction, stats_reporter};
+use super::background::{
+    disk_guard, level_floor, log_compaction, quota_refresh, state_compaction, stats_reporter,
+};
 use super::leader::{self, LeaderContext, LeaderHandle};
 #[cfg(feature = "server")]
 use super::node::{Certificates, ClientPort, peer_dialer};
@@ -73,6 +75,7 @@ impl JobTracker {
         let TaskInputs { log, context, published, on_fatal } = inputs;
         tokio::spawn(log_compaction::compact_log(tracker.clone(), log));
         tokio::spawn(lead(tracker.clone(), context, published, on_fatal));
+        tokio::spawn(level_floor::raise(tracker.clone()));
         tokio::spawn(stats_reporter::report(tracker.clone()));
         tokio::spawn(disk_guard::watch(tracker.clone()));
         tokio::spawn(state_compaction::watch(tracker.clone()));

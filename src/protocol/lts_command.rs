@@ -33,12 +33,6 @@ impl LtsResponse {
         self.obj = Some(obj);
         self
     }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub fn refused(code: impl Into<String>, msg: impl Into<String>) -> LtsResponse {
-        LtsResponse::rejected(code, msg)
-    }
 }
 
 /// Merges the query and form parameters of a command. Form parameters take precedence, and an empty value

@@ -137,12 +137,6 @@ impl RpcError {
             message: self.message,
         }
     }
-
-    /// A name of earlier releases.
-    #[doc(hidden)]
-    pub fn wrong_fields(violations: Vec<FieldError>) -> RpcError {
-        RpcError::invalid_fields(violations)
-    }
 }
 
 /// The response rules of the SDK. A response is *foreign* if it lacks the cluster's error details, like a proxy's error page.

@@ -4,7 +4,7 @@
 //! every second until the membership is correct. A recipient verifies that the member responds there, uses
 //! that address from then on, and relays the announcement to the leader, which commits it. The node id
 //! identifies the member, because it is stored in the data directory and every request names its recipient.
-//! Older releases ignore the announcement. It also goes to the addresses in `node.join`, because the membership
+//! The announcement also goes to the addresses in `node.join`, because the membership
 //! has no valid address left when all members move at once.
 //!
 //! A copy of a data directory has the same id. A member that still responds at its recorded address therefore

@@ -54,7 +54,6 @@ pub mod transport;
 )]
 mod pb;
 
-// The path in earlier releases; see `compat.rs`.
 pub use clock::{LocalTime, MajorityClock, Skew};
 pub use config::RaftConfig;
 pub use error::{ForwardError, Member, MembershipError, NotApplied, ProposeError, ReadError, StartError};

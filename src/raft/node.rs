@@ -9,6 +9,7 @@
 use std::future::Future;
 use std::net::IpAddr;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Once, OnceLock};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
@@ -20,6 +21,7 @@ use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use raftsman_domain::{Clock, Timestamp};
 use raftsman_state_machine::schema::command::RequestKey;
+use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::{Command, LogEntry};
 use raftsman_storage::{Applied, LogStore, NodeId, Proposal, SnapshotData, StateMachineAdapter, Types};
 use tokio::sync::{oneshot, watch};
@@ -80,6 +82,8 @@ pub(super) struct Shared {
     removal: Arc<RemovalTracker>,
     /// Ensures that the warning about lost acknowledged entries is logged only once.
     lost_entries_warning: Once,
+    /// The highest feature level that this node reports. Only tests lower it.
+    feature_level_max: AtomicU32,
     pub(super) started: Instant,
     /// A random id that distinguishes this start of the node from all others.
     pub(super) incarnation: u64,
@@ -207,6 +211,7 @@ impl RaftNode {
                 health,
                 removal,
                 lost_entries_warning: Once::new(),
+                feature_level_max: AtomicU32::new(NEWEST),
                 started,
                 incarnation,
                 copy_fault,
@@ -218,6 +223,17 @@ impl RaftNode {
 
     pub fn id(&self) -> NodeId {
         self.shared.peers.identity.id
+    }
+
+    /// Returns the highest feature level that this node supports.
+    pub fn feature_level_max(&self) -> u32 {
+        self.shared.feature_level_max.load(Ordering::Relaxed)
+    }
+
+    /// Injects a fault for tests: the node's status reports that it supports no higher level.
+    #[doc(hidden)]
+    pub fn set_feature_level_max(&self, level: u32) {
+        self.shared.feature_level_max.store(level, Ordering::Relaxed);
     }
 
     pub fn identity(&self) -> &Arc<PeerIdentity> {
@@ -453,7 +469,7 @@ impl RaftNode {
         peers.call(member.id, timeout, call).await.map(PeerStatus::from)
     }
 
-    /// Requests the encoded local alarms of another member, and its delivery errors by target. Older releases report none.
+    /// Requests the encoded local alarms of another member, and its delivery errors by target.
     ///
     /// # Errors
     /// If the member does not respond in time.
@@ -469,7 +485,7 @@ impl RaftNode {
         Ok((response.local_alarms, response.target_errors.into_iter().collect()))
     }
 
-    /// The hash of the secret in a member's `admin-token` file; `None` if it has none or runs an older release.
+    /// The hash of the secret in a member's `admin-token` file; `None` if it has none.
     ///
     /// # Errors
     /// If the member does not respond in time.
@@ -489,7 +505,7 @@ impl RaftNode {
     /// the original client's address.
     ///
     /// # Errors
-    /// If the member does not respond in time, or runs an older release.
+    /// If the member does not respond in time.
     pub async fn announce_relay(
         &self,
         member: &Member,

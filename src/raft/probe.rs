@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tonic::{Code, Response};
+use tonic::Response;
 
 use super::error::Member;
 use super::membership::handshake;
@@ -117,8 +117,5 @@ async fn send(
     }
     let mut client = peers.uncached_client(&to.node.peer_addr);
     let call = client.probe(peers.request(to.id, request));
-    match tokio::time::timeout(timeout, call).await.ok()? {
-        Err(status) if status.code() == Code::Unimplemented => Some(pb::ProbeResponse::default()),
-        response => response.map(Response::into_inner).ok(),
-    }
+    tokio::time::timeout(timeout, call).await.ok()?.map(Response::into_inner).ok()
 }

@@ -193,7 +193,7 @@ impl From<pb::PeerStatusResponse> for PeerStatus {
             committed_index: status.commit_index,
             applied_index: status.applied_index,
             snapshot_index: status.snapshot_index,
-            fitness: Fitness::from_status(&status),
+            fitness: Fitness::from_wire(status.fitness.clone().unwrap_or_default()),
             disk: DiskHealth::from_wire(status.disk.unwrap_or_default()),
             digest: Digest { index: status.digest_index, value: status.digest },
             version: status.version,

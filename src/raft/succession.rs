@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesOrdered, Stream, StreamExt as _};
 use raftsman_domain::Millis;
-use raftsman_storage::{Node, NodeId};
+use raftsman_storage::NodeId;
 
-use super::error::{Member, MembershipError};
+use super::error::MembershipError;
 use super::fast_failover::request_election_state;
 use super::health::{Fitness, Space};
 use super::node::RaftNode;
@@ -115,12 +115,8 @@ impl RaftNode {
     async fn poll_member(&self, id: NodeId, timeout: Duration) -> Option<(pb::StandingResponse, Fitness)> {
         let peer_addr = self.shared.peers.address(id, "");
         let mut standing = request_election_state(&self.shared.peers, id, &peer_addr, timeout).await.ok()?;
-        if let Some(report) = standing.fitness.take() {
-            return Some((standing, Fitness::from_wire(report)));
-        }
-        // Older releases report their disk space only in their status.
-        let member = Member { id, node: Node { peer_addr, ..Node::default() } };
-        Some((standing, self.peer_status(&member, timeout).await.ok()?.fitness))
+        let fitness = Fitness::from_wire(standing.fitness.take().unwrap_or_default());
+        Some((standing, fitness))
     }
 }
 
@@ -137,8 +133,10 @@ fn successors(metrics: &NodeMetrics, response_age_max: Millis) -> Vec<NodeId> {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_storage::Node;
+
     use super::*;
-    use crate::Role;
+    use crate::{Member, Role};
 
     fn metrics(matched: [(NodeId, u64); 2], silence: [(NodeId, u64); 2]) -> NodeMetrics {
         let member = |id| Member { id, node: Node::default() };

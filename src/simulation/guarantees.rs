@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use raftsman_calendar::PreparedCron;
 use raftsman_domain::{Action, JobId, JobType, Millis, MisfirePolicy, NodeGroup, RunId, Schedule, Timestamp};
-use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::row::{
     AttemptEnd, FinalState, GroupRow, HistoryRow, JobRow, Row, SkipReason,
 };
@@ -398,7 +397,7 @@ fn check_occurrences(
         Schedule::Repeat(repeat) => {
             let mut first = repeat.first.unwrap_or(revision.from).max(revision.from);
             let late = repeat.first.map_or(0, |given| first.since(given).get());
-            if late > 0 && Rule::PastFirstTimeAnchorsSchedule.applies_at(revision.level) {
+            if late > 0 {
                 first = first - Millis::new(late % repeat.interval.get());
                 if late > 60_000 || revision.keeps_first_time {
                     first = first + repeat.interval;

@@ -203,11 +203,8 @@ fn check_items(history: &History, run: RunId, workflow: &Workflow) -> Result<(),
         let items = history.items_of(run, source);
         let children =
             history.children.values().filter(|place| place.run == run && place.step == step.name).count();
-        if items.iter().all(|items| children != *items as usize) {
-            return Err(format!(
-                "step {} of run {run} had {children} children for {items:?} items",
-                step.name
-            ));
+        if children != items as usize {
+            return Err(format!("step {} of run {run} had {children} children for {items} items", step.name));
         }
     }
     Ok(())

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use raftsman_domain::{ExecutionId, RunId, Timestamp};
 use raftsman_state_machine::schema::command::RequestKey;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::{Applied, Command, LogEntry, StateMachine};
 
@@ -28,17 +27,6 @@ pub(super) enum WorkloadKind {
     Gates,
     /// Jobs that write checkpoints, receive signals or run at most once.
     Checkpoints,
-}
-
-impl WorkloadKind {
-    pub(super) fn required_level(self) -> u32 {
-        match self {
-            WorkloadKind::Plain => level::FIRST,
-            WorkloadKind::Workflows => level::WORKFLOWS,
-            WorkloadKind::Gates => level::GATES,
-            WorkloadKind::Checkpoints => level::CHECKPOINTS,
-        }
-    }
 }
 
 #[derive(Debug, Default)]

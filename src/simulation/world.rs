@@ -11,7 +11,6 @@ use raftsman_domain::{Clock, ExecutionId, Identity, Millis, NodeGroup, SystemClo
 use raftsman_jobtracker::leader::ToLeader;
 use raftsman_state_machine::Reply;
 use raftsman_state_machine::schema::command::JobPlan;
-use raftsman_state_machine::schema::level;
 
 use super::calls::Calls;
 use super::checkpoints::{self, RunningJob};
@@ -182,7 +181,6 @@ impl World {
             super::workflows::FIRST_SEED.. => WorkloadKind::Workflows,
             _ => WorkloadKind::Plain,
         };
-        let required_level = if has_shared_processes { level::URL_JOBS } else { kind.required_level() };
         let mut world = World {
             rng,
             now: 0,
@@ -191,7 +189,7 @@ impl World {
             queue: BTreeMap::new(),
             events_scheduled: 0,
             cluster: Cluster::new(),
-            levels: LevelPlan::of(seed, required_level),
+            levels: LevelPlan::of(seed),
             leader_term: None,
             term: 0,
             commit_at: 0,

@@ -2,7 +2,7 @@
 //! sessions are ended, and runs that were in flight or became due in the meantime are handled as the operator
 //! chose.
 //!
-//! All of this happens before the cluster's first entry and outside its log. Nodes that join later receive
+//! Older data is first raised to the lowest feature level at which this release serves. All of this happens before the cluster's first entry and outside its log. Nodes that join later receive
 //! the resulting tables.
 
 mod at_most_once;
@@ -16,15 +16,16 @@ use raftsman_domain::{JobId, Millis, Position, RunId, SessionId, Timestamp};
 
 use super::StateMachine;
 use super::apply::apply_jobs::edited_steps;
+use super::apply::raise_level;
 use super::index::active::Waiter;
 use super::lifecycle::checkpoints::review::{finish_missed_run, stop_workflow};
 use super::lifecycle::end;
 use super::lifecycle::occurrences;
 use super::lifecycle::workflow::advance;
 use super::lifecycle::workflow::budget::Budget;
-use super::schema::command::{Command, LogEntry, OfflineReason, TrackerOffline};
+use super::schema::command::{Command, LogEntry, OfflineReason, RaiseLevel, TrackerOffline};
 use super::schema::key::Key;
-use super::schema::level::{CHECKPOINTS, Rule};
+use super::schema::level::FLOOR;
 use super::schema::limits::DUE_PER_ENTRY_MAX;
 use super::schema::row::{
     FinalState, HistoryRow, LoggedOperation, Recurrence, Requester, Row, SKIPPED_BY_RESTORE, SkipReason,
@@ -202,6 +203,11 @@ impl Restore {
     /// # Errors
     /// Fails if the disk fails.
     pub fn step(&mut self, machine: &mut StateMachine) -> Result<bool, BaseError> {
+        if machine.feature_level() < FLOOR {
+            let raise = RaiseLevel { to: FLOOR };
+            machine.apply_unlogged(machine.now(), |change| raise_level::apply(change, &raise))?;
+            return Ok(true);
+        }
         let at = self.at.max(machine.now());
         let snapshot = *self.snapshot.get_or_insert(machine.now());
         // This precedes every phase, and takes no step if no suspension has ended.
@@ -209,8 +215,7 @@ impl Restore {
             machine.apply_unlogged(at, |change| ended_suspensions::next_batch(change, self.missed))?;
             return Ok(true);
         }
-        let marks_runs = Rule::RestoredTimeoutsNeedReview.applies_at(machine.feature_level());
-        let last_phase = if marks_runs { Phase::LostSignals(RunId::default()) } else { Phase::Done };
+        let last_phase = Phase::LostSignals(RunId::default());
         self.next = match std::mem::replace(&mut self.next, Phase::Done) {
             Phase::Begin if self.missed == MissedPolicy::RunLate => Phase::Sessions(online(machine)?),
             Phase::Begin if self.missed == MissedPolicy::Hold => Phase::Hold(RunId::default()),
@@ -232,11 +237,7 @@ impl Restore {
                 disconnect(machine, at, sessions)?;
                 Phase::Sessions(left)
             }
-            Phase::Sessions(_) if machine.feature_level() >= CHECKPOINTS => {
-                Phase::ProtectedRuns(RunId::default())
-            }
-            Phase::Sessions(_) if self.missed == MissedPolicy::RunLate => Phase::Done,
-            Phase::Sessions(_) => Phase::Ready,
+            Phase::Sessions(_) => Phase::ProtectedRuns(RunId::default()),
             Phase::ProtectedRuns(from) => match machine
                 .apply_unlogged(at, |change| at_most_once::next_runs(change, from, self.missed))?
             {

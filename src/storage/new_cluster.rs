@@ -14,6 +14,7 @@ use std::sync::Arc;
 use openraft::storage::RaftLogStorage;
 use raftsman_domain::Timestamp;
 use raftsman_state_machine::schema::audit::{Note, NoteKind};
+use raftsman_state_machine::schema::level::FLOOR;
 use raftsman_state_machine::{BaseError, IdFloor, Inventory, NoIdsLeft, RawRow, Restore, StateMachine};
 
 use super::blocking::blocking;
@@ -219,6 +220,7 @@ impl StoppedNode {
         self.state.replay(&self.log, self.end_index()).await?;
         let first_index = self.state.machine().write().raise_ids(floor)?;
         let mut protection = Restore::for_recovery(floor.now);
+        self.data_dir.on_level()(FLOOR)?;
         self.state.modify_in_steps(|machine| protection.step(machine)).await?;
         let vote = self.log.last_vote();
         let last = self.log.last_log_id().map(|last| last.leader_id.term);

@@ -12,7 +12,6 @@ use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::progress::MESSAGE_BYTES_MAX;
 use raftsman_jobtracker::session_messages::{ExecutionResult, LogLines};
 use raftsman_protocol::truncate_utf8;
-use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::{BaseError, Tables};
 
 const WITHHELD: &str = "[withheld, because the JobTracker could not read the job's secret params]";
@@ -43,15 +42,9 @@ pub(crate) fn mask_results(tracker: &JobTracker, results: &mut [ExecutionResult]
         return;
     }
     let specs = specs_of(tracker, failures.iter().map(|result| (result.execution, result.run)));
-    let level = tracker.with_state(|machine| machine.feature_level());
     for (result, mask) in failures.into_iter().zip(specs.into_iter().map(mask_of)) {
-        let ExecutionResult { outcome, error_origin, dismissed, .. } = result;
+        let ExecutionResult { outcome, error_origin, .. } = result;
         apply(&mask, &mut outcome.error);
-        // Below their feature levels, an older JobTracker could not read these fields in the log.
-        *dismissed &= Rule::ResultsCanBeDismissed.applies_at(level);
-        if !Rule::FailuresGroupByOrigin.applies_at(level) {
-            *error_origin = None;
-        }
         if let Some(ErrorOrigin { type_name, file, function, .. }) = error_origin.as_deref_mut() {
             for text in [type_name, file, function] {
                 apply(&mask, text);

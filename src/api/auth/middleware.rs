@@ -259,7 +259,6 @@ fn check_right(caller: &Caller, right: Right) -> Result<(), RpcError> {
     }
     let all = [Role::Viewer, Role::Submitter, Role::Operator, Role::TaskTracker, Role::Admin];
     let required = Vec::from_iter(all.into_iter().filter(|role| role.has(right)).map(Role::as_str));
-    // Released SDKs search for this sentence, so it must not change.
     let choice = match required.split_last() {
         Some((last, others)) if !others.is_empty() => format!("{} or {last}", others.join(", ")),
         Some(_) | None => required.concat(),

@@ -19,15 +19,7 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Proposes a client's command and waits for its commit.
 pub(crate) async fn propose_command(tracker: &dyn Backend, command: Command) -> Result<Committed, Status> {
-    if let Some(key) = command.request_key() {
-        super::long_ids::check_request_key(tracker, &key)?;
-    }
-    // The handlers check the levels up to this one and name the feature. A field of a later level needs no check of its own.
-    let needed = command.level();
-    if needed > level::HISTORY_BYTES {
-        require_level(tracker, needed, "a field of this request")?;
-    }
-    super::request_levels::check(tracker, command.innermost())?;
+    check_level(tracker, &command)?;
     tracker.commit(command).await
 }
 
@@ -249,12 +241,16 @@ fn read_mark(requested: i32, read_index: u64, now: Timestamp) -> Option<pb::Read
     Some(pb::ReadMark { read_index, consistency: consistency.into(), time: Some(timestamp(now)) })
 }
 
-/// Checks that the cluster has reached the feature level that `feature` needs.
+/// Checks that the cluster has the feature level that a command needs. No handler checks a level by itself.
 ///
 /// # Errors
 /// If the level is lower, because some JobTracker may not support the feature yet. Until the cluster is
 /// created, its level is unknown and the error is retryable.
-pub(crate) fn require_level(tracker: &dyn Backend, needed: u32, feature: &str) -> Result<(), Status> {
+pub(super) fn check_level(tracker: &dyn Backend, command: &Command) -> Result<(), Status> {
+    let needed = command.level();
+    if needed <= level::FLOOR {
+        return Ok(());
+    }
     // Read this first, because the level is final only after the creation.
     let is_pending = tracker.is_being_created();
     if tracker.with_state(StateMachine::feature_level) >= needed {
@@ -264,7 +260,7 @@ pub(crate) fn require_level(tracker: &dyn Backend, needed: u32, feature: &str) -
         return Err(command_error(CommandError::NotInitialized).into());
     }
     let text = format!(
-        "the cluster's feature level is too low for {feature}; upgrade all JobTrackers, then run \
+        "this request needs feature level {needed}; upgrade all JobTrackers, then run \
          `raftsman cluster finish-upgrade`"
     );
     Err(RpcError::not_applied(Reason::NodeBehind, text).into())

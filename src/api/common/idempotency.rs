@@ -90,7 +90,7 @@ impl StepKey {
     }
 
     pub(crate) async fn propose(self, tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
-        super::long_ids::check_request_key(tracker, &self.0)?;
+        super::handler_support::check_level(tracker, &command)?;
         tracker
             .command_deduplicated(self.0, command, DEADLINE)
             .await

@@ -10,7 +10,6 @@ use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::planner::{Plan, PlanEffect, Trial, Work};
 use raftsman_state_machine::schema::command::bulk::InBulk;
 use raftsman_state_machine::schema::command::{Audited, Cancel, Guarded, JobOperation, JobRef, TriggerWith};
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::{BaseError, Command, Reply, StateMachine};
 use tonic::Status;
@@ -136,7 +135,7 @@ fn plan_for_caller(machine: &StateMachine, mut command: Command, now: Timestamp)
             command = Command::Guarded(Guarded { guard: guard.clone(), inner: Box::new(command) });
         }
     }
-    if command.is_auditable() && machine.feature_level() >= level::AUDIT {
+    if command.is_auditable() {
         command = Command::Audited(Audited { actor: caller.actor(), inner: Box::new(command) });
     }
     machine.tables().plan(&command, now)

@@ -38,6 +38,8 @@ pub(crate) fn why_not_ready(tracker: &JobTracker) -> Option<String> {
         Some(format!("the leader, {}, has not contacted this node yet", leader.node.name))
     } else if silence > SILENCE_MAX.max(2 * Duration::from(tracker.options().raft.election_timeout_max)) {
         Some(format!("no contact with the other JobTrackers for {} s", silence.as_secs()))
+    } else if !tracker.has_reached_level_floor() {
+        Some("waiting for the cluster to raise its feature level".into())
     } else {
         None
     }

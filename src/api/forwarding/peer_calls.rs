@@ -11,8 +11,6 @@ use raftsman_jobtracker::{Caller, CallerContext, JobTracker};
 use raftsman_net::tls::Connector;
 use raftsman_protocol::{Reason, RpcError};
 use raftsman_raft::Member;
-use raftsman_state_machine::StateMachine;
-use raftsman_state_machine::schema::level;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
@@ -36,12 +34,8 @@ pub(crate) fn ticket(headers: &HeaderMap) -> Option<u64> {
     headers.get(FORWARDED_HEADER)?.to_str().ok()?.parse().ok()
 }
 
-/// Sends the original caller's address to `member` ahead of a forwarded call. This is skipped at feature
-/// levels whose releases do not use it.
+/// Sends the original caller's address to `member` ahead of a forwarded call.
 pub(crate) async fn announce<T>(tracker: &JobTracker, member: &Member, request: &mut Request<T>) {
-    if tracker.with_state(StateMachine::feature_level) < level::AUDIT {
-        return;
-    }
     let Some(from) = CallerContext::current().and_then(|context| context.from) else { return };
     let ticket = fastrand::u64(..);
     match tracker.raft().announce_relay(member, ticket, from, CONNECT_TIMEOUT).await {

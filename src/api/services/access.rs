@@ -6,14 +6,13 @@ use raftsman_domain::{FieldError, Identity, Kind, NodeGroup, Right, Role, Scope,
 use raftsman_jobtracker::{Caller, Committed, JobTracker, TokenText};
 use raftsman_protocol::pb::access_service_server::AccessService;
 use raftsman_protocol::{Reason, RpcError, pb, read_duration, timestamp};
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::token::{NewToken, SetToken, TokenExtension, TokenRow};
 use raftsman_state_machine::{Command, Reply, StateMachine};
 use tonic::{Request, Response, Status};
 
 use super::login_sessions;
 use crate::common::handler_support::{
-    commit_info, invalid_argument, linearize, mismatch_status, rejection_status, require_level,
+    commit_info, invalid_argument, linearize, mismatch_status, rejection_status,
 };
 use crate::common::idempotency::IdempotencyKey;
 
@@ -117,16 +116,12 @@ async fn create(
     new: impl FnOnce([u8; 32]) -> NewToken,
 ) -> Result<pb::CreateTokenResponse, Status> {
     linearize(tracker).await?;
-    require_level(tracker, level::TOKENS, "tokens")?;
     if tracker.with_state(|machine| api_tokens(machine).count()) >= TOKENS_MAX {
         let text = format!("the cluster has reached its limit of {TOKENS_MAX} tokens; revoke unused tokens");
         return Err(RpcError::not_applied(Reason::Busy, text).into());
     }
     let text = TokenText::generate();
     let new = new(text.hash());
-    if !new.extension.other_roles.is_empty() {
-        require_level(tracker, level::TOKEN_ROLES, "a token with several roles")?;
-    }
     let row = TokenRow { token: new.clone(), created: tracker.now(), used: None };
     let (done, _) = propose_token_change(tracker, key, SetToken::Create(text.id.clone(), new)).await?;
     if done.replayed {

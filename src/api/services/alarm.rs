@@ -9,7 +9,6 @@ use raftsman_protocol::{pb, read_duration, timestamp};
 use raftsman_state_machine::schema::alarm::{AlarmTransition, LastNotification};
 use raftsman_state_machine::schema::command::SilenceAlarm;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::SILENCE_MAX;
 use raftsman_state_machine::schema::pause::{ClusterPause, PauseCluster, ResumeCluster};
 use raftsman_state_machine::schema::target::{SetTarget, TargetRow};
@@ -21,7 +20,7 @@ use crate::auth::alarm_scope;
 use crate::auth::author::author;
 use crate::auth::middleware::denied;
 use crate::common::handler_support::{
-    commit_info, invalid_argument, mismatch_status, read_rows, rejection_status, require_level,
+    commit_info, invalid_argument, mismatch_status, read_rows, rejection_status,
 };
 use crate::common::idempotency::IdempotencyKey;
 use crate::common::local_operations;
@@ -234,7 +233,6 @@ impl AlarmHandler {
         let name = AlarmTarget::new(name).map_err(|error| invalid_argument(vec![error]))?;
         let consistency = pb::Consistency::Linearizable.into();
         let (stored, _) = read_rows(&self.0, consistency, |_| (), |rows, ()| rows.target(&name)).await?;
-        require_level(&self.0, level::JOB_SETS, "stored notification targets")?;
         Ok((name, stored))
     }
 
@@ -256,8 +254,6 @@ impl AlarmHandler {
         change: SetTarget,
     ) -> Result<(bool, Option<pb::Committed>), Status> {
         let command = Command::SetTarget(change);
-        // An older JobTracker cannot decode a format, rule or option of a later level.
-        require_level(&self.0, command.level(), "this target's format, rules or options")?;
         let done = key.propose(&self.0, command).await?;
         self.0.reload_targets();
         match &done.reply {
@@ -274,9 +270,7 @@ impl AlarmHandler {
     ) -> Result<Command, Status> {
         let silence = silence.map_err(invalid_argument)?;
         self.check_scope(silence.rule, silence.subject.as_ref()).await?;
-        let command = Command::SilenceAlarm(silence);
-        require_level(&self.0, command.level(), "this alarm rule or so long a subject")?;
-        Ok(command)
+        Ok(Command::SilenceAlarm(silence))
     }
 
     /// Checks a request about the silence of all alarms, and returns its author.
@@ -285,7 +279,6 @@ impl AlarmHandler {
             let text = "the token is not authorized for all alarms; use a token without a scope, or name a rule and a subject";
             return Err(denied(&self.0, text.to_owned()));
         }
-        super::pauses::require_support(&self.0, "the silence of all alarms")?;
         let invalid = |field, problem: String| invalid_argument(vec![FieldError::new(field, problem)]);
         if !subject.is_empty() {
             return Err(invalid(

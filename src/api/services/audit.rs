@@ -11,7 +11,6 @@ use raftsman_state_machine::schema::audit::{
     AuditEvent, AuditedLimitChange, GroupAuditEvent, JobAuditEvent, TaskTrackerAuditEvent, TokenAuditEvent,
 };
 use raftsman_state_machine::schema::gate::GateChange;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::{FIELDS, LimitUnit};
 use raftsman_state_machine::schema::pause::ClusterPause;
 use raftsman_state_machine::schema::schedule_set::MembershipChange;
@@ -20,7 +19,7 @@ use raftsman_state_machine::{AuditFilter, AuditView, Rows};
 use tonic::{Request, Response, Status};
 
 use super::job::listing::FilterErrors;
-use crate::common::handler_support::{read_rows, require_level};
+use crate::common::handler_support::read_rows;
 use crate::common::pagination::{self, FilterFingerprint};
 
 /// How many jobs the description of a change to a set names.
@@ -34,7 +33,6 @@ impl AuditService for AuditHandler {
         request: Request<pb::ListAuditRequest>,
     ) -> Result<Response<pb::ListAuditResponse>, Status> {
         let request = request.into_inner();
-        require_level(&self.0, level::AUDIT, "the audit log")?;
         let filter = filter(&request)?;
         let without_paging = pb::ListAuditRequest {
             page_size: 0,

@@ -13,13 +13,12 @@ use raftsman_protocol::calendar::parse_calendar;
 use raftsman_protocol::pb::calendar_service_server::CalendarService;
 use raftsman_protocol::{Reason, RpcError, pb, read_timestamp};
 use raftsman_state_machine::schema::calendar::{SetCalendar, SetCalendarExtension};
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::{Command, Rows, StateMachine};
 use tonic::{Request, Response, Status};
 
 use super::dispatch_controls::propose_switch;
 use super::schedule::parse_owner;
-use crate::common::handler_support::{commit_info, invalid_argument, read, read_rows, require_level};
+use crate::common::handler_support::{commit_info, invalid_argument, read, read_rows};
 use crate::common::idempotency::IdempotencyKey;
 
 /// The number of jobs whose runs a month shows.
@@ -145,7 +144,6 @@ impl CalendarService for CalendarHandler {
         let mut request = request.into_inner();
         let retry = IdempotencyKey::of(request.idempotency.take(), "set_calendar", &request)?;
         let set = set_command(&request)?;
-        self.require_support(&request.job_set)?;
         let (done, changed) = propose_switch(&self.0, &retry, Command::SetCalendar(set)).await?;
         Ok(Response::new(pb::SetCalendarResponse { changed, committed: commit_info(&done) }))
     }
@@ -157,18 +155,8 @@ impl CalendarService for CalendarHandler {
         let mut request = request.into_inner();
         let retry = IdempotencyKey::of(request.idempotency.take(), "delete_calendar", &request)?;
         let delete = delete_command(&request)?;
-        self.require_support(&request.job_set)?;
         let (done, _) = propose_switch(&self.0, &retry, Command::SetCalendar(delete)).await?;
         Ok(Response::new(pb::DeleteCalendarResponse { committed: commit_info(&done) }))
-    }
-}
-
-impl CalendarHandler {
-    fn require_support(&self, job_set: &str) -> Result<(), Status> {
-        match job_set {
-            "" => require_level(&self.0, level::GATES, "calendars"),
-            _ => require_level(&self.0, level::COMPOSITION, "calendars of job sets"),
-        }
     }
 }
 

@@ -3,12 +3,11 @@
 use raftsman_domain::NodeGroup;
 use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::pb;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::{Command, Reply, Rows};
 use tonic::Status;
 
 use super::job::service::{parse_reason, reply_error};
-use crate::common::handler_support::{commit_info, invalid_argument, read_rows, require_level};
+use crate::common::handler_support::{commit_info, invalid_argument, read_rows};
 use crate::common::idempotency::IdempotencyKey;
 use crate::common::pagination::FilterFingerprint;
 
@@ -19,7 +18,6 @@ pub(crate) async fn cancel_waiting(
     let key = IdempotencyKey::of(request.idempotency.take(), "cancel_waiting", &request)?;
     let node_group = NodeGroup::new(request.node_group.as_str()).map_err(|e| invalid_argument(vec![e]))?;
     let reason = parse_reason(&request.reason)?;
-    require_level(tracker, level::V0_1_3, "cancelling the waiting jobs of a node group")?;
     let filters = FilterFingerprint::of("cancel_waiting", &request.node_group);
     let from = filters.parse_cursor(&request.page_token)?;
     let select = |rows: &Rows<'_>, ()| rows.cancel_waiting(node_group, from, reason);

@@ -4,20 +4,17 @@
 use raftsman_domain::presentation::error_line;
 use raftsman_domain::{FieldError, GateKey, GateName, NodeGroup, RunId};
 use raftsman_jobtracker::{CallerContext, JobTracker};
-use raftsman_protocol::gate::{
-    BREAKERS, BREAKERS_LEVEL, gate_limits_from_pb, gate_limits_to_pb, key_limits_from_pb, key_limits_to_pb,
-};
+use raftsman_protocol::gate::{gate_limits_from_pb, gate_limits_to_pb, key_limits_from_pb, key_limits_to_pb};
 use raftsman_protocol::pb::gate_service_server::GateService;
 use raftsman_protocol::{Reason, RpcError, parse_id, pb, timestamp};
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::{Command, GateState, KeyStatus, StateMachine, TopKeysSearch, TripStatus};
 use tonic::{Request, Response, Status};
 
 use super::dispatch_controls::propose_switch;
 use super::schedule::parse_owner;
 use crate::auth::middleware::check_group;
-use crate::common::handler_support::{commit_info, invalid_argument, read, read_rows, require_level};
+use crate::common::handler_support::{commit_info, invalid_argument, read, read_rows};
 use crate::common::idempotency::IdempotencyKey;
 
 /// The length of each list of keys. The lists are built while writers wait, so they must stay short.
@@ -132,7 +129,6 @@ impl GateService for GateHandler {
             return Err(invalid_field(FieldError::new("halted_by_run_id", problem)));
         } else {
             let halted_by = parse_id("halted_by_run_id", &request.halted_by_run_id).map_err(invalid_field)?;
-            require_level(&self.0, level::URL_JOBS, "halted_by_run_id")?;
             GateChange::ReleaseHalt { key, halted_by }
         };
         let (changed, committed) = self.change(&retry, gate, change).await?;
@@ -171,9 +167,6 @@ impl GateHandler {
         (node_group, name): (NodeGroup, GateName),
         change: GateChange,
     ) -> Result<(bool, Option<pb::Committed>), Status> {
-        require_level(&self.0, level::GATES, "gates")?;
-        let feature = if change.level() == BREAKERS_LEVEL { BREAKERS } else { "gates of job sets" };
-        require_level(&self.0, change.level(), feature)?;
         let command = Command::ChangeGate(ChangeGate { node_group, name, change }.into());
         let (done, changed) = propose_switch(&self.0, retry, command).await?;
         Ok((changed, commit_info(&done)))

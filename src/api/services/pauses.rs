@@ -4,7 +4,6 @@ use raftsman_domain::presentation::job_name;
 use raftsman_domain::{FieldError, NodeGroup, Scope, Timestamp};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{pb, read_duration, read_timestamp, timestamp};
-use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::pause::{ClusterPause, PauseCluster, ResumeCluster};
 use raftsman_state_machine::schema::row::Hold;
 use raftsman_state_machine::{
@@ -17,9 +16,7 @@ use super::dispatch_controls::{self, check_text_lengths, hold, propose_switch};
 use crate::auth::author::author;
 use crate::auth::middleware::denied;
 use crate::common::backend::Backend;
-use crate::common::handler_support::{
-    commit_info, invalid_argument, read_after_entry, read_rows, require_level,
-};
+use crate::common::handler_support::{commit_info, invalid_argument, read_after_entry, read_rows};
 use crate::common::idempotency::IdempotencyKey;
 
 const JOBS_DEFAULT: usize = 20;
@@ -27,18 +24,12 @@ const JOBS_MAX: usize = 1_000;
 /// How many approvals and holds a list can pass over. Reading them takes about a millisecond.
 const PASSED_OVER_MAX: usize = 200;
 
-/// Checks that the cluster has the feature level of ends and of pauses of the whole cluster.
-pub(crate) fn require_support(tracker: &dyn Backend, feature: &str) -> Result<(), Status> {
-    require_level(tracker, Rule::PausesCanEnd.level(), feature)
-}
-
 /// Returns the cluster time at which a pause is to end, if the request has an end.
 pub(crate) fn parse_end(
     tracker: &dyn Backend,
     end: Option<pb::PauseEnd>,
 ) -> Result<Option<Timestamp>, Status> {
     let Some(end) = end else { return Ok(None) };
-    require_support(tracker, "the end of a pause")?;
     let until = end_time(end, tracker.now());
     until.map(Some).map_err(|problem| invalid_argument(vec![FieldError::new("end", problem)]))
 }
@@ -63,7 +54,6 @@ pub(crate) async fn pause_all(
     mut request: pb::PauseAllGroupsRequest,
 ) -> Result<pb::PauseAllGroupsResponse, Status> {
     let key = IdempotencyKey::of(request.idempotency.take(), "pause_all_groups", &request)?;
-    require_support(tracker, "pausing all node groups")?;
     let (by, reason) = check_text_lengths(author(request.by), request.reason)?;
     let until = parse_end(tracker, request.end)?;
     let pause = Command::PauseCluster(PauseCluster { scope: ClusterPause::Groups, by, reason, until });
@@ -81,7 +71,6 @@ pub(crate) async fn resume_all(
     mut request: pb::ResumeAllGroupsRequest,
 ) -> Result<pb::ResumeAllGroupsResponse, Status> {
     let key = IdempotencyKey::of(request.idempotency.take(), "resume_all_groups", &request)?;
-    require_support(tracker, "the pause of all node groups")?;
     let (by, _) = check_text_lengths(author(request.by), String::new())?;
     let resume = Command::ResumeCluster(ResumeCluster { scope: ClusterPause::Groups, by });
     let (done, changed) = propose_switch(tracker, &key, resume).await?;

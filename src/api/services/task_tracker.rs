@@ -13,12 +13,10 @@ use raftsman_protocol::pb::task_tracker_service_client::TaskTrackerServiceClient
 use raftsman_protocol::pb::task_tracker_service_server::TaskTrackerService;
 use raftsman_protocol::{PROCESS_HEADER, pb};
 use raftsman_raft::{LEADER_REPLACED, Leader};
-use raftsman_state_machine::schema::level::Rule;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::auth::middleware;
-use crate::common::handler_support::require_level;
 use crate::forwarding::leader_location::{LeaderLocation, locate_leader, not_leader, read_hello};
 use crate::forwarding::leader_router::{LeaderRouter, Route, connect};
 use crate::forwarding::peer_calls;
@@ -60,9 +58,6 @@ impl TaskTrackerService for TaskTrackerHandler {
                 self.polls.poll(&leader, poll, process).await.map(Response::new)
             }
             Route::Remote(leader) => {
-                if request.get_ref().heartbeat_only {
-                    require_level(&self.tracker, Rule::HeartbeatPollsAreForwarded.level(), "heartbeat_only")?;
-                }
                 let mut request = peer_calls::forwarded_request(request);
                 request.metadata_mut().insert(PROCESS_HEADER, process.into());
                 Box::pin(leader.wait(client(leader.channel()).poll(request))).await

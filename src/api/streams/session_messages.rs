@@ -191,14 +191,6 @@ pub(crate) struct SessionParams {
     pub(crate) times: SessionTimes,
     pub(crate) limits: Limits,
     pub(crate) leader: String,
-    pub(crate) accepts_heartbeat_polls: bool,
-    pub(crate) accepts_error_origins: bool,
-    pub(crate) accepts_dismissed_results: bool,
-    /// Whether every JobTracker knows the samples of a poll. An older one would reject the whole poll.
-    pub(crate) accepts_samples_in_polls: bool,
-    /// Whether every JobTracker knows the log lines of a result. An older one would reject the result or ignore the lines.
-    pub(crate) accepts_lines_in_results: bool,
-    pub(crate) accepts_progress_messages: bool,
 }
 
 /// Converts a message to its wire form. The result is a single message, except for a push of large jobs.
@@ -218,26 +210,14 @@ pub(crate) fn to_tracker(message: ToTracker, params: &SessionParams) -> Vec<pb::
                 error_bytes_max: u32::try_from(limits::ERROR_BYTES_MAX).expect("8 KiB"),
                 biz_log_bytes_max: params.limits.biz_log_bytes_max,
                 terminate_grace: Some(duration(params.times.terminate_grace.into())),
-                error_origin_bytes_max: if params.accepts_error_origins {
-                    u32::try_from(ErrorOrigin::BYTES_MAX).expect("256 bytes")
-                } else {
-                    0
-                },
-                samples_per_poll_max: if params.accepts_samples_in_polls { SAMPLES_PER_POLL_MAX } else { 0 },
-                result_lines_bytes_max: if params.accepts_lines_in_results {
-                    RESULT_LINES_BYTES_MAX
-                } else {
-                    0
-                },
-                accepts_dismissed_results: params.accepts_dismissed_results,
-                progress_message_bytes_max: if params.accepts_progress_messages {
-                    MESSAGE_BYTES_MAX
-                } else {
-                    0
-                },
+                error_origin_bytes_max: u32::try_from(ErrorOrigin::BYTES_MAX).expect("256 bytes"),
+                samples_per_poll_max: SAMPLES_PER_POLL_MAX,
+                result_lines_bytes_max: RESULT_LINES_BYTES_MAX,
+                accepts_dismissed_results: true,
+                progress_message_bytes_max: MESSAGE_BYTES_MAX,
             }),
             leader: params.leader.clone(),
-            accepts_heartbeat_polls: params.accepts_heartbeat_polls,
+            accepts_heartbeat_polls: true,
         }),
         ToTracker::Rejected(rejected) => Response::Refused(rejection(rejected)),
         ToTracker::HeartbeatAck(sequence) => Response::HeartbeatAck(pb::HeartbeatAck { sequence }),

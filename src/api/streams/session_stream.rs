@@ -22,7 +22,6 @@ use raftsman_jobtracker::session_messages::{FromTracker, LogLines, OUTBOX_MESSAG
 use raftsman_jobtracker::tasktracker_info::{TaskTrackerInfo, TaskTrackerRegistration};
 use raftsman_protocol::pb::session_request::Message;
 use raftsman_protocol::{pb, truncate_utf8};
-use raftsman_state_machine::schema::level::Rule;
 use tokio::sync::mpsc::{self, WeakSender};
 use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
@@ -77,17 +76,10 @@ pub(crate) fn open(
     let responses_live = ended.clone().drop_guard();
     let (heartbeats, beats) = watch::channel(0);
     tokio::spawn(acknowledge_heartbeats(tracker.clone(), weak_outbox.clone(), beats));
-    let feature_level = tracker.with_state(|machine| machine.feature_level());
     let params = SessionParams {
         times: tracker.options().sessions,
         limits: tracker.with_state(|machine| machine.tables().meta().limits),
         leader: tracker.name().to_owned(),
-        accepts_heartbeat_polls: Rule::HeartbeatPollsAreForwarded.applies_at(feature_level),
-        accepts_error_origins: Rule::FailuresGroupByOrigin.applies_at(feature_level),
-        accepts_dismissed_results: Rule::ResultsCanBeDismissed.applies_at(feature_level),
-        accepts_samples_in_polls: feature_level >= raftsman_domain::level::URL_JOBS,
-        accepts_lines_in_results: feature_level >= raftsman_domain::level::URL_JOBS,
-        accepts_progress_messages: feature_level >= raftsman_domain::level::V0_1_3,
     };
     let responses = ReceiverStream::new(inbox).flat_map(move |message| {
         let _ = &responses_live;

@@ -12,7 +12,6 @@ use raftsman_domain::{AlarmId, AlarmRule, ExecutionId, JobId, NodeGroup, RunId, 
 use raftsman_state_machine::schema::alarm::AlarmRow;
 use raftsman_state_machine::schema::command::{AlarmChange, AlarmState};
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
-use raftsman_state_machine::schema::level::JOB_SETS;
 use raftsman_state_machine::schema::limits::ALARM_CHANGES_MAX;
 use raftsman_state_machine::{BaseError, Indexes, Key, Rows};
 
@@ -106,9 +105,6 @@ impl JobMonitor {
         now: EvaluationTime,
         options: &AlarmOptions,
     ) -> Result<Vec<JobChange>, BaseError> {
-        if rows.meta().feature_level < JOB_SETS {
-            return Ok(Vec::new());
-        }
         let rules = JobRules { rows, health, options, now: now.time };
         let known = view::job_rows(rows)?;
         self.log_new_failures(&known);

@@ -3,10 +3,9 @@
 
 use std::time::Duration;
 
-use raftsman_domain::{AlarmRule, JobType, Millis, Timestamp};
+use raftsman_domain::{JobType, Millis, Timestamp};
 use raftsman_state_machine::schema::alarm::{AlarmReading, AlarmRow};
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
-use raftsman_state_machine::schema::level::HEALTH;
 use raftsman_state_machine::{BaseError, Rows};
 
 use super::AlarmOptions;
@@ -28,13 +27,10 @@ impl JobRules<'_> {
     /// dropped one-shot jobs, and the rules about node groups report a lack of TaskTrackers or slots.
     pub(super) fn reports(&self, problem: &Problem) -> bool {
         problem.rule.is_some_and(|rule| {
-            let is_known = matches!(rule, AlarmRule::JobSlow | AlarmRule::JobStale)
-                || self.rows.meta().feature_level >= HEALTH;
             rule.is_about_jobs()
                 && problem.condition != Condition::Failed
                 && (problem.condition != Condition::Skipped
                     || !self.health.keeps_dropped_runs_open(&problem.spec))
-                && is_known
                 && self.options.is_enabled(rule)
         })
     }

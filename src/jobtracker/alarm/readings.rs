@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use raftsman_domain::{AlarmTarget, Identity, Millis, NodeGroup, RunId, TaskId, Timestamp};
 use raftsman_state_machine::schema::command::OfflineReason;
-use raftsman_state_machine::schema::level::HEALTH;
 use raftsman_state_machine::schema::row::{ActiveState, Row, TrackerRow, TrackerState};
 use raftsman_state_machine::{BaseError, Indexes, Key, ReadyGroup, Rows, StateMachine};
 
@@ -113,15 +112,11 @@ impl ClusterReadings {
 
     #[cfg(feature = "server")]
     fn add_targets(&mut self, tracker: &JobTracker) {
-        use raftsman_state_machine::schema::level::Rule;
-
-        if Rule::AlarmsFormIncidents.applies_at(tracker.with_state(StateMachine::feature_level)) {
-            let statistics = tracker.alarms().statistics.lock();
-            let failing = statistics.iter().filter(|(_, it)| it.failures_in_a_row > 0);
-            self.failing_targets = failing
-                .map(|(name, it)| (name.clone(), it.failures_in_a_row, it.error.clone().unwrap_or_default()))
-                .collect();
-        }
+        let statistics = tracker.alarms().statistics.lock();
+        let failing = statistics.iter().filter(|(_, it)| it.failures_in_a_row > 0);
+        self.failing_targets = failing
+            .map(|(name, it)| (name.clone(), it.failures_in_a_row, it.error.clone().unwrap_or_default()))
+            .collect();
     }
 
     fn add_tracker(&mut self, key: Key, row: &TrackerRow) {
@@ -197,10 +192,8 @@ fn backlogs(
             if waits.is_deliberate(run, &live)? {
                 continue;
             }
-            // Until an upgrade is finished, `job_blocked` cannot report the runs at gates.
-            if rows.meta().feature_level < HEALTH
-                || read_indexes(indexes, |indexes| indexes.gates().wait_of(run, &live)).is_none()
-            {
+            // `job_blocked` reports the runs at gates.
+            if read_indexes(indexes, |indexes| indexes.gates().wait_of(run, &live)).is_none() {
                 backlog.late = Some((run, due));
                 break;
             }

@@ -6,7 +6,6 @@ use raftsman_domain::{AlarmRule, RunId};
 use raftsman_state_machine::query::failures::{FailureSelection, FailureState};
 use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
-use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::{BaseError, Rows};
 
 use super::AlarmView;
@@ -38,8 +37,7 @@ impl AlarmView {
     /// # Errors
     /// Fails if the disk cannot be read.
     pub fn add_advice(&mut self, rows: &Rows<'_>, health: &Health<'_>) -> Result<(), BaseError> {
-        let is_dropped = self.subject.as_str().contains(AlarmJob::SKIPPED_ONE_SHOTS)
-            && Rule::FailuresStayOpen.applies_at(rows.meta().feature_level);
+        let is_dropped = self.subject.as_str().contains(AlarmJob::SKIPPED_ONE_SHOTS);
         if (is_dropped || matches!(self.rule, AlarmRule::JobFailed | AlarmRule::RunFailures))
             && let Some(run) = self.row.extension.job.as_ref().and_then(|job| job.run)
             && rows.failure_state(run)? != FailureState::Closed
@@ -66,14 +64,11 @@ impl AlarmView {
         let newest = counted.iter().max_by_key(|it| (Some(it.run) == named, it.ended, it.run));
         let mut advice = None;
         if let Some(failure) = newest {
-            if Rule::NewFailuresAreAnnounced.applies_at(rows.meta().feature_level) {
-                advice = bulk_advice(health, failure, open);
-                if Some(failure.run) != named {
-                    let job = AlarmJob::new(failure.run.job, &failure.spec, Some(failure.run));
-                    self.advised_job = Some(Box::new(AlarmJob { error: failure.error.clone(), ..job }));
-                }
+            if Some(failure.run) != named {
+                let job = AlarmJob::new(failure.run.job, &failure.spec, Some(failure.run));
+                self.advised_job = Some(Box::new(AlarmJob { error: failure.error.clone(), ..job }));
             }
-            advice = advice.or_else(|| Some(advice_for(health, failure.run)));
+            advice = bulk_advice(health, failure, open).or_else(|| Some(advice_for(health, failure.run)));
         }
         let parts = Vec::from_iter(count.into_iter().chain(advice));
         self.advice = (!parts.is_empty()).then(|| parts.join("; "));

@@ -2,7 +2,6 @@
 
 use raftsman_domain::{Identity, Timestamp, TokenId};
 use raftsman_state_machine::StateMachine;
-use raftsman_state_machine::schema::level;
 
 /// A token that has been used and has an expiry time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,12 +11,8 @@ pub(super) struct ExpiringToken {
     pub(super) expires: Timestamp,
 }
 
-/// Returns the used tokens that have an expiry time. The list is empty until the upgrade is finished, because
-/// older nodes cannot read this alarm in the log.
+/// Returns the used tokens that have an expiry time.
 pub(super) fn expiring(machine: &StateMachine) -> Vec<ExpiringToken> {
-    if machine.feature_level() < level::EXTENSIONS {
-        return Vec::new();
-    }
     let used =
         machine.tables().indexes().tokens().filter(|(id, row)| row.used.is_some() && !id.is_login_session());
     used.filter_map(|(id, row)| {

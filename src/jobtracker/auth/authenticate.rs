@@ -19,7 +19,6 @@ use tonic::metadata::AsciiMetadataValue;
 use super::credential_validity::{self, CredentialValidity};
 use super::member_secrets;
 use crate::JobTracker;
-use crate::node::queue_of;
 use crate::node_state::auth::{ADMIN_TOKEN_ID, Credential};
 use crate::node_state::token_format::TokenText;
 
@@ -251,7 +250,8 @@ impl JobTracker {
         }
         let (tracker, command) = (self.clone(), Command::SetToken(SetToken::Used(id.clone())));
         tokio::spawn(async move {
-            let recorded = tracker.command(queue_of(&command), command, USE_RECORD_INTERVAL.into()).await;
+            let recorded =
+                tracker.command(command.admission_queue(), command, USE_RECORD_INTERVAL.into()).await;
             if let Err(error) = recorded {
                 raftsman_log::debug!(%error, "failed to record the use of a token");
             }

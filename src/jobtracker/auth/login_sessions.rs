@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use raftsman_domain::{Identity, Principal, Role, TokenId};
 use raftsman_protocol::Reason;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::token::{NewToken, SetToken, TokenRow};
 use raftsman_state_machine::{Command, StateMachine};
 use serde::{Deserialize, Serialize};
 
 use crate::caller_context::{CallerContext, with_current_caller};
-use crate::node::{CommandError, JobTracker, queue_of};
+use crate::node::{CommandError, JobTracker};
 use crate::node_state::role_map::{Grant, Person};
 use crate::node_state::sso_options::{IdentitySource, SsoOptions};
 use crate::node_state::token_format::TokenText;
@@ -192,7 +191,7 @@ impl JobTracker {
     /// Creating and revoking are idempotent, so a change with an unknown outcome is retried once.
     async fn change_session(&self, change: SetToken) -> Result<(), CommandError> {
         let command = Command::SetToken(change);
-        let propose = || self.command(queue_of(&command), command.clone(), COMMIT_TIMEOUT);
+        let propose = || self.command(command.admission_queue(), command.clone(), COMMIT_TIMEOUT);
         match propose().await {
             Err(CommandError::Unknown(_)) => propose().await.map(drop),
             result => result.map(drop),
@@ -202,8 +201,6 @@ impl JobTracker {
     fn check_room_for_session(&self) -> Result<(), SessionError> {
         let (reason, problem) = if self.raft().identity().cluster().is_none() {
             (Reason::NotInitialized, "the cluster is not initialized; run `raftsman cluster init`".into())
-        } else if self.with_state(StateMachine::feature_level) < level::AUDIT {
-            (Reason::NodeBehind, "the upgrade is not finished; run `raftsman cluster finish-upgrade`".into())
         } else if self.login_session_count() >= SESSIONS_MAX {
             let fix = "end some with `raftsman auth logout`, and shorten sso.session_lifetime";
             (Reason::Busy, format!("the cluster has reached its limit of {SESSIONS_MAX} sessions; {fix}"))

@@ -13,7 +13,7 @@ mod constraints;
 #[doc(hidden)]
 pub mod fuzz;
 mod node_options;
-mod old_keys;
+mod output_keys;
 mod raft_timers;
 mod reference;
 mod setting;
@@ -487,7 +487,7 @@ impl Config {
                 && (has_sso || !key.starts_with("sso."))
         };
         let shared = self.values().into_iter().filter(|(key, _)| is_shared(key));
-        shared.map(|(key, value)| format!("{} = {value}\n", old_keys::stable_key(key))).collect()
+        shared.map(|(key, value)| format!("{} = {value}\n", output_keys::stable_key(key))).collect()
     }
 }
 
@@ -558,9 +558,9 @@ pub struct EffectiveSetting {
 }
 
 impl EffectiveSetting {
-    /// Returns the key for output that programs read. A renamed setting keeps its old key there.
+    /// Returns the key for output that programs read.
     pub fn stable_key(&self) -> &'static str {
-        old_keys::stable_key(self.key)
+        output_keys::stable_key(self.key)
     }
 }
 
@@ -583,11 +583,8 @@ pub fn load(sources: &ConfigSources) -> Result<LoadedConfig, ConfigError> {
     resolve(sources.read()?)
 }
 
-fn resolve(mut given: Vec<Vec<SourceValue>>) -> Result<LoadedConfig, ConfigError> {
+fn resolve(given: Vec<Vec<SourceValue>>) -> Result<LoadedConfig, ConfigError> {
     let mut invalid = Vec::new();
-    for source in &mut given {
-        old_keys::rename(source, &mut invalid);
-    }
     for unknown in given.iter().flatten().filter(|given| !is_known(&given.key)) {
         let problem = describe_unknown_key(&unknown.key);
         invalid.push(Violation { key: unknown.key.clone(), problem, origin: origin(&unknown.value) });

@@ -75,35 +75,9 @@ fn later_source_overrides_earlier_and_origin_is_shown() {
 }
 
 #[test]
-fn old_keys_are_accepted_from_every_source_with_normal_precedence() {
-    let file = "[raft]\nhand_over = false\nfast_failover_step = \"10ms\"\n[storage]\nlayer_age = \"1s\"\n";
-    let environment = [
-        ("RAFTSMAN_RAFT__HAND_OVER_STEP", "20ms"),
-        ("RAFTSMAN_STORAGE__WRITE_BUFFER_AGE", "3s"),
-        ("RAFTSMAN_LIMITS__QUEUE_LOG_BYTES", "9MiB"),
-    ];
-    let flags = [("--set", "limits.lane_log_bytes", "10MiB")];
-    expect_test::expect![[r#"
-        raft.fast_failover = false (raftsman.toml:2)
-        raft.fast_failover_step = "20ms" (environment RAFTSMAN_RAFT__HAND_OVER_STEP)
-        storage.write_buffer_age = "3s" (environment RAFTSMAN_STORAGE__WRITE_BUFFER_AGE)
-        limits.queue_log_bytes = "10MiB" (flag --set)"#]]
-    .assert_eq(&load_and_describe(file, &environment, &flags));
-}
-
-#[test]
-fn both_names_in_one_source_are_an_error() {
-    assert_eq!(
-        errors_of("[raft]\nhand_over = true\nfast_failover = true\n"),
-        "raft.fast_failover: is also set under its old name, raft.hand_over (raftsman.toml:2); remove one of \
-         them (raftsman.toml:3)"
-    );
-}
-
-#[test]
-fn hash_covers_renamed_settings_under_their_old_keys() {
+fn hash_covers_settings_under_their_output_keys() {
     let text = Config::default().hashed_text();
-    for (old, new) in old_keys::RENAMED {
+    for (old, new) in output_keys::OUTPUT_KEYS {
         assert!(is_known(new) && !is_known(old), "{new}");
         assert!(text.contains(&format!("{old} = ")) && !text.contains(new), "{old}: {text}");
     }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, RunId, Scope, Timestamp};
 use raftsman_state_machine::query::failures::{FailureState, error_cause, failure_group};
-use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::row::{HistoryRow, JobRow};
 use raftsman_state_machine::schema::run_summary::RunSummaryRow;
 use raftsman_state_machine::{BaseError, RunState, SKIPPED_BY_RESTORE};
@@ -26,8 +25,7 @@ impl Health<'_> {
 
     /// Whether the dropped runs of the job are open failures, whose alarm the state machine raises.
     pub(crate) fn keeps_dropped_runs_open(&self, spec: &JobSpec) -> bool {
-        !spec.is_periodic()
-            || spec.is_on_demand() && Rule::EachTriggerIsReported.applies_at(self.rows.meta().feature_level)
+        !spec.is_periodic() || spec.is_on_demand()
     }
 
     /// Reports a finished run whose failure is open.

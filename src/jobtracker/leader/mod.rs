@@ -21,6 +21,7 @@ use raftsman_dispatch::cron_planner::{self, UnplannedJob};
 use raftsman_domain::{Clock, Millis, Timestamp};
 use raftsman_fault_injection::failpoint::failpoint;
 use raftsman_raft::{Leadership, ProposeError, RaftNode};
+use raftsman_state_machine::schema::level::FLOOR;
 use raftsman_state_machine::{Applied, BaseError, find_purge};
 use raftsman_storage::{StateStore, blocking};
 use tokio::sync::{mpsc, watch};
@@ -31,9 +32,6 @@ use slow_entries::EntryTimeline;
 pub use admission::controller::{
     AdmissionControl, AdmissionPermit, AdmissionQueue, QueueCapacities, QueueFull,
 };
-// The name in earlier releases; see `compat.rs`.
-#[doc(hidden)]
-pub use admission::queues as lanes;
 pub use admission::queues::{weight_of, weight_of_lines};
 pub use slow_entries::{LatencyBreakdown, SlowEntries, SlowEntry};
 pub use term::{ProposalOutcome, ToLeader};
@@ -56,6 +54,8 @@ const STALL_THRESHOLD: Duration = Duration::from_secs(2);
 const TICK_INTERVAL_MAX: Duration = Duration::from_millis(500);
 /// The time that a new leader may take to read its tables. Every node needs about as long, so a takeover would not help.
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
+/// How often a leader checks whether its cluster has reached the lowest level at which it serves.
+const FLOOR_POLL: Duration = Duration::from_millis(5);
 
 /// A handle for sending messages to the leader's loop during one term.
 #[derive(Clone, Debug)]
@@ -98,6 +98,11 @@ pub(super) async fn run(
         context.raft.expect_loop_step_within(Duration::MAX);
         let leads = leadership.wait_for(|now| now.am_leader).await;
         let Ok(term) = leads.map(|now| now.term) else { return Ok(()) };
+        if context.state.machine().read().feature_level() < FLOOR {
+            // `background::level_floor` raises the level, or hands the leadership over.
+            tokio::time::sleep(FLOOR_POLL).await;
+            continue;
+        }
         context.raft.expect_loop_step_within(RECOVERY_MAX);
         lead(&context, term, &mut leadership, &handle).await?;
     }

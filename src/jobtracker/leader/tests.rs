@@ -457,8 +457,8 @@ fn submissions_are_throttled_only_while_a_backlog_drains() {
 }
 
 #[test]
-fn old_run_search_needs_feature_level_and_runs_one_at_a_time() {
-    let mut term = Term::begin_at(level::FIRST);
+fn old_run_search_runs_one_at_a_time() {
+    let mut term = Term::begin();
     let limits = Limits { finished_runs_max: 1, ..Limits::default() };
     term.propose(Command::SetLimits(SetLimits { limits, expected: None }));
     let is_searched = |term: &mut Term, task: &str| {
@@ -470,8 +470,6 @@ fn old_run_search_needs_feature_level_and_runs_one_at_a_time() {
         term.state.tick(term.now);
         (term.state.begin_search(), term.commit().contains(&Command::Expire))
     };
-    assert_eq!(is_searched(&mut term, "a"), (false, true), "older nodes cannot apply the search result");
-    term.propose(Command::RaiseLevel(RaiseLevel { to: level::PURGE }));
     assert_eq!(is_searched(&mut term, "b"), (true, false));
     assert_eq!(is_searched(&mut term, "c"), (false, false), "a second search would find the same runs");
     term.send(ToLeader::SearchResult(None));
@@ -508,7 +506,7 @@ fn tasktracker_cannot_end_executions_of_another_group() {
 /// Otherwise a poison job would crash the same unrelated runs each time, until all of them are dead.
 #[test]
 fn run_reclaimed_twice_runs_alone() {
-    for level in [level::FIRST, level::NEWEST] {
+    for level in [level::FLOOR, level::NEWEST] {
         let mut term = Term::begin_at(level);
         let (mut stream, mut inbox) = term.hello(&[]);
         term.commit();

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
+use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::audit::{Note, NoteKind};
-use raftsman_state_machine::schema::level;
-use raftsman_state_machine::{Command, StateMachine};
 
 use super::JobTracker;
 use crate::CallerContext;
@@ -21,7 +20,7 @@ impl JobTracker {
         node: impl Into<String>,
         detail: impl Into<String>,
     ) {
-        if CallerContext::current().is_none() || self.with_state(StateMachine::feature_level) < level::AUDIT {
+        if CallerContext::current().is_none() {
             return;
         }
         let note = Command::Note(Note { kind: event, node: node.into(), detail: detail.into() });

@@ -123,6 +123,7 @@ impl JobTracker {
             let tried = match self.leader() {
                 Some(leader) => self.propose_deduplicated(&leader, proposal.clone(), left).await,
                 None if self.shared.raft.is_removed() => Err(CommandError::Removed),
+                None if !self.has_reached_level_floor() => Err(CommandError::NoLeader),
                 None => self.forward(&proposal, left).await,
             };
             match tried {
@@ -357,9 +358,4 @@ impl ForwardTarget for JobTracker {
 
 fn not_applied(cause: NotApplied, error: &CommandError) -> ForwardError {
     ForwardError::NotApplied { cause, reason: error.to_string() }
-}
-
-/// The same as [`Command::admission_queue`].
-pub fn queue_of(command: &Command) -> AdmissionQueue {
-    command.admission_queue()
 }

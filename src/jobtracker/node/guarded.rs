@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use raftsman_state_machine::schema::command::Guarded;
 use raftsman_state_machine::schema::guard::Guard;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::{Command, Reply, StateMachine};
 
@@ -24,7 +23,7 @@ impl JobTracker {
         let Some(CallerContext { guard: Some(guard), from, .. }) = CallerContext::current() else {
             return self.route(proposal, timeout).await;
         };
-        let committed = match self.guarded(&guard, proposal.command, timeout).await? {
+        let committed = match guarded(&guard, proposal.command) {
             Ok(command) => self.route(Proposal { command, ..proposal }, timeout).await?,
             Err(rejection) => Committed {
                 index: self.with_state(StateMachine::applied_index),
@@ -40,40 +39,15 @@ impl JobTracker {
         }
         Ok(committed)
     }
+}
 
-    /// Returns the command to propose, or the rejection if the caller's scope does not allow it.
-    async fn guarded(
-        &self,
-        guard: &Guard,
-        command: Command,
-        timeout: Duration,
-    ) -> Result<Result<Command, Rejection>, CommandError> {
-        if let Some(rejection) = guard.check_request(&command) {
-            return Ok(Err(rejection));
-        }
-        if !guard.depends_on_state(&command) {
-            return Ok(Ok(command));
-        }
-        let wrap = |command| Command::Guarded(Guarded { guard: guard.clone(), inner: Box::new(command) });
-        if self.with_state(StateMachine::feature_level) >= level::COMPOSITION {
-            return Ok(Ok(wrap(command)));
-        }
-        // Until the upgrade is finished, older nodes omit some checks or cannot read a guard at all. Those checks then
-        // precede the command by a round trip.
-        if self.linearize(timeout).await.is_err() {
-            return Err(if self.raft().is_removed() {
-                CommandError::Removed
-            } else {
-                CommandError::NoLeader
-            });
-        }
-        let can_wrap = self.with_state(StateMachine::feature_level) >= level::EXTENSIONS;
-        let rejection = self.read(|machine| match can_wrap {
-            true => guard.check_before_upgrade(machine.tables(), &command),
-            false => guard.check_state(machine.tables(), &command),
-        });
-        let rejection = rejection.map_err(|error| CommandError::Unknown(error.to_string()))?;
-        let command = if can_wrap { wrap(command) } else { command };
-        Ok(rejection.map_or(Ok(command), Err))
+/// Returns the command to propose, or the rejection if the caller's scope does not allow it.
+fn guarded(guard: &Guard, command: Command) -> Result<Command, Rejection> {
+    if let Some(rejection) = guard.check_request(&command) {
+        return Err(rejection);
     }
+    if !guard.depends_on_state(&command) {
+        return Ok(command);
+    }
+    Ok(Command::Guarded(Guarded { guard: guard.clone(), inner: Box::new(command) }))
 }

@@ -39,6 +39,7 @@ use raftsman_protocol::RpcError;
 use raftsman_raft::{
     Leadership, PeerIdentity, PendingRepair, RaftNode, RaftSetup, ReadError, Space, StartError,
 };
+use raftsman_state_machine::schema::level::FLOOR;
 use raftsman_state_machine::{BaseError, Rows, StateMachine};
 #[cfg(feature = "server")]
 use raftsman_storage::StateCheckpoint;
@@ -71,7 +72,7 @@ use leader_changes::LEADER_POLL;
 
 #[cfg(feature = "server")]
 pub(super) use certificates::{Certificates, peer_dialer};
-pub use commands::{CommandError, Committed, queue_of};
+pub use commands::{CommandError, Committed};
 pub use environment::{ClientPort, ListenAddresses, NodeEnvironment, OpenStore, PeerPort};
 pub use options::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
 pub use response_cache::{CachedResponse, ResponseCache, ResponseCacheKey};
@@ -143,8 +144,8 @@ struct Shared {
     creation: ClusterCreation,
     next_stream: AtomicU64,
     dropped_spans: AtomicU64,
-    /// The results of commands that this node handled as the leader, by request id.
-    command_results: ResponseCache<deduplication::ProposalResult>,
+    /// Caches that the level is at least [`FLOOR`], because every call checks it.
+    has_reached_level_floor: AtomicBool,
     #[cfg(feature = "server")]
     group_labels: Mutex<GroupLabels>,
     /// The encoded responses of operations that are not commands.
@@ -296,7 +297,7 @@ impl JobTracker {
             creation,
             next_stream: AtomicU64::new(1),
             dropped_spans: AtomicU64::new(0),
-            command_results: ResponseCache::default(),
+            has_reached_level_floor: AtomicBool::new(false),
             #[cfg(feature = "server")]
             group_labels: Mutex::default(),
             local_responses: ResponseCache::default(),
@@ -514,6 +515,15 @@ impl JobTracker {
     /// in-memory data and a few rows.
     pub fn with_state<T>(&self, inspect: impl FnOnce(&StateMachine) -> T) -> T {
         inspect(&self.shared.machine.read())
+    }
+
+    /// Whether this node has applied the lowest feature level at which it serves.
+    pub fn has_reached_level_floor(&self) -> bool {
+        let cached = &self.shared.has_reached_level_floor;
+        if !cached.load(Ordering::Relaxed) && self.with_state(StateMachine::feature_level) >= FLOOR {
+            cached.store(true, Ordering::Relaxed);
+        }
+        cached.load(Ordering::Relaxed)
     }
 
     /// Like [`JobTracker::with_state`], for a few rows that may have to be read from disk.

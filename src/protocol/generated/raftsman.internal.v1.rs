@@ -174,8 +174,8 @@ pub struct AppendRequest {
     /// The last entry that the leader knows to be committed.
     #[prost(message, optional, tag = "4")]
     pub leader_commit: ::core::option::Option<LogId>,
-    /// In a heartbeat, how long the leader has been waiting for its disk, its loop or a majority, in milliseconds. It is 0 for a
-    /// short wait and in older releases.
+    /// In a heartbeat, how long the leader has been waiting for its disk, its loop or a majority, in milliseconds. It is 0
+    /// for a short wait.
     #[prost(uint64, tag = "5")]
     pub stalled_ms: u64,
 }
@@ -301,7 +301,7 @@ pub struct SnapshotHeader {
     /// The ticket from CheckRepairResponse if this snapshot repairs the receiver, and otherwise 0.
     #[prost(fixed64, tag = "4")]
     pub repair_ticket: u64,
-    /// The total size of the files in bytes. 0 in older releases.
+    /// The total size of the files in bytes.
     #[prost(uint64, tag = "5")]
     pub bytes: u64,
 }
@@ -474,10 +474,10 @@ pub struct ForwardRequest {
     /// The caller's identity for an audited operation, encoded with the log codec.
     #[prost(bytes = "bytes", tag = "5")]
     pub actor: ::prost::bytes::Bytes,
-    /// The id of the caller's token, which the leader checks against its own tables. Empty without a token and in older releases.
+    /// The id of the caller's token, which the leader checks against its own tables. Empty without a token.
     #[prost(string, tag = "6")]
     pub token_id: ::prost::alloc::string::String,
-    /// The execution on whose behalf the caller claims to submit. Older releases do not send it.
+    /// The execution on whose behalf the caller claims to submit.
     #[prost(message, optional, tag = "7")]
     pub submitter: ::core::option::Option<Submitter>,
 }
@@ -606,10 +606,10 @@ pub struct PeerStatusResponse {
     /// True if the node's free disk space is below its limit.
     #[prost(bool, tag = "30")]
     pub disk_low: bool,
-    /// The latencies of the node's disk. Older releases do not send them.
+    /// The latencies of the node's disk.
     #[prost(message, optional, tag = "36")]
     pub disk: ::core::option::Option<DiskReport>,
-    /// The node's fitness. Older releases do not send it.
+    /// The node's fitness.
     #[prost(message, optional, tag = "37")]
     pub fitness: ::core::option::Option<FitnessReport>,
     /// A description of the damage for which the node awaits repair. Empty if there is none.
@@ -663,11 +663,11 @@ pub struct StandingResponse {
     /// True if the responding node is shutting down, awaits repair or is unfit for a reason other than disk space.
     #[prost(bool, tag = "8")]
     pub declines_leadership: bool,
-    /// How long ago the responding node last received a message from a leader, in milliseconds. It is 0 if the node never did, if it
-    /// is the leader, and in older releases.
+    /// How long ago the responding node last received a message from a leader, in milliseconds. It is 0 if the node never
+    /// did, or if it is the leader.
     #[prost(uint64, tag = "9")]
     pub leader_silence_ms: u64,
-    /// The latencies of the responding node's disk. Older releases do not send them.
+    /// The latencies of the responding node's disk.
     #[prost(message, optional, tag = "10")]
     pub disk: ::core::option::Option<DiskReport>,
     /// True if the election in which the responding node last voted may still be waiting for a disk.
@@ -676,7 +676,7 @@ pub struct StandingResponse {
     /// True if the responding node is shutting down or awaits repair, and so does not count for a majority.
     #[prost(bool, tag = "12")]
     pub cannot_vote: bool,
-    /// The responding node's fitness. Older releases do not send it.
+    /// The responding node's fitness.
     #[prost(message, optional, tag = "13")]
     pub fitness: ::core::option::Option<FitnessReport>,
     /// True if the responding node would probably stall as the leader, judging by its recent syncs and its connections.

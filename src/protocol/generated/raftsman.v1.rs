@@ -176,7 +176,7 @@ pub struct Job {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// What the job is for. At most 1,024 bytes. Requires feature level 8, like the next three fields.
+    /// What the job is for. At most 1,024 bytes.
     #[prost(string, tag = "24")]
     pub description: ::prost::alloc::string::String,
     /// The person or team that is responsible for the job: at most 64 printable characters. Notification targets can be
@@ -191,8 +191,8 @@ pub struct Job {
     #[prost(message, optional, tag = "27")]
     pub notify: ::core::option::Option<NotifyPolicy>,
     /// Makes the job a workflow: each run executes these steps as child jobs and is never dispatched itself. At most 256
-    /// steps, including nested ones. `run_timeout` then limits the whole run, `retry` is not allowed, and `kind` defaults
-    /// to `workflow`. Requires feature level 9, like the following fields up to `may_spawn`.
+    /// steps, including nested ones. `run_timeout` then limits the whole run, `retry` is not allowed, and `kind` defaults to
+    /// `workflow`.
     #[prost(message, repeated, tag = "28")]
     pub steps: ::prost::alloc::vec::Vec<Step>,
     /// What happens to the other steps when a step fails. Defaults to CONTINUE.
@@ -217,7 +217,7 @@ pub struct Job {
     /// list. If it is empty, the job cannot return steps.
     #[prost(message, repeated, tag = "37")]
     pub may_spawn: ::prost::alloc::vec::Vec<SpawnTarget>,
-    /// The gate that decides when the job's runs may start. Requires feature level 10, like all following fields.
+    /// The gate that decides when the job's runs may start.
     #[prost(message, optional, tag = "38")]
     pub gate: ::core::option::Option<JobGate>,
     /// Merges submits with the same task id into one run that has the newest payload. Only for `real_time` jobs. It implies
@@ -235,23 +235,23 @@ pub struct Job {
     #[prost(message, optional, tag = "42")]
     pub spread: ::core::option::Option<::prost_types::Duration>,
     /// If true, the job is stored without a schedule, and each JobService.Trigger starts a run. Runs may overlap. The gate
-    /// key `param:NAME` then stands for the value of that param in each run. For the sake of older clients, reads return the
-    /// job type REPEAT and a placeholder in `repeat` that is never due. Requires feature level 13.
+    /// key `param:NAME` then stands for the value of that param in each run. Reads return the job type REPEAT and a
+    /// placeholder in `repeat` that is never due.
     #[prost(bool, optional, tag = "50")]
     pub on_demand: ::core::option::Option<bool>,
     /// If true, a run gets at most one execution. If that is lost or interrupted, the run becomes DEAD with an unknown
-    /// outcome. The job can neither have retries nor wait. Steps and shards inherit it. Requires feature level 16.
+    /// outcome. The job can neither have retries nor wait. Steps and shards inherit it.
     #[prost(bool, optional, tag = "51")]
     pub at_most_once: ::core::option::Option<bool>,
     /// If true, only the executing TaskTracker receives the payload, and no read returns or searches it. Steps, shards,
-    /// retries and backfills inherit that. Requires feature level 19.
+    /// retries and backfills inherit that.
     #[prost(bool, optional, tag = "52")]
     pub secret_payload: ::core::option::Option<bool>,
     /// Set by a read that has left out a secret payload of the job or of a step. An update or an apply with this field keeps
     /// the stored payloads in their place, or fails if there are none. A submit with it is rejected.
     #[prost(bool, optional, tag = "53")]
     pub payload_withheld: ::core::option::Option<bool>,
-    /// What closes the failures of a cron or repeat job. Defaults to MANUALLY. Requires feature level 19.
+    /// What closes the failures of a cron or repeat job. Defaults to MANUALLY.
     #[prost(enumeration = "CloseFailures", optional, tag = "54")]
     pub close_failures: ::core::option::Option<i32>,
     /// The schedule. Defaults to `real_time`.
@@ -348,7 +348,7 @@ pub struct GateLimits {
     /// released.
     #[prost(bool, tag = "9")]
     pub halt_on_failure: bool,
-    /// The circuit breaker of each key. If unset, the gate keeps the breaker that it has. Requires feature level 19.
+    /// The circuit breaker of each key. If unset, the gate keeps the breaker that it has.
     #[prost(message, optional, tag = "10")]
     pub breaker: ::core::option::Option<Breaker>,
 }
@@ -459,11 +459,11 @@ pub struct Step {
     #[prost(enumeration = "OnFailure", tag = "29")]
     pub on_failure: i32,
     /// The gate of the children. If unset, a step in the workflow's node group uses the workflow's gate, provided that its
-    /// permits are held per execution. Requires feature level 10.
+    /// permits are held per execution.
     #[prost(message, optional, tag = "30")]
     pub gate: ::core::option::Option<JobGate>,
     /// The step is skipped unless this condition holds. Later steps still run, except those that need its result or its
-    /// items. Requires feature level 13, like the next two fields.
+    /// items.
     #[prost(message, optional, tag = "31")]
     pub only_if: ::core::option::Option<StepCondition>,
     /// If true, later steps and the workflow treat a failure of this step as a success.
@@ -474,11 +474,10 @@ pub struct Step {
     pub secrets: ::core::option::Option<StepSecrets>,
     /// Only with `approval`: the callers who may approve or reject the step, at most 32. Each is the name of a token, or the
     /// name under which the audit log records a person who logged in. If empty, everyone who may resume the child decides.
-    /// Requires feature level 15.
     #[prost(string, repeated, tag = "34")]
     pub approvers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Only without `kind` and `steps`: the step waits for a signal of this name, whose payload becomes its result.
-    /// `run_timeout` limits the wait, and defaults to 366 days. Requires feature level 16, like the next field.
+    /// `run_timeout` limits the wait, and defaults to 366 days.
     #[prost(string, optional, tag = "35")]
     pub signal: ::core::option::Option<::prost::alloc::string::String>,
     /// If true, the children are at-most-once jobs, even if the workflow is not.
@@ -618,12 +617,11 @@ pub struct NotifyPolicy {
     /// Notifies when a periodic job has not succeeded for this long.
     #[prost(message, optional, tag = "5")]
     pub no_success_for: ::core::option::Option<::prost_types::Duration>,
-    /// Notifies when a run has not finished this long after its scheduled time. It does not stop the run. Requires feature
-    /// level 15.
+    /// Notifies when a run has not finished this long after its scheduled time. It does not stop the run.
     #[prost(message, optional, tag = "6")]
     pub finish_within: ::core::option::Option<::prost_types::Duration>,
     /// Which runs send a report with the end of their log. A report is a plain message, not an alarm, and reaches only the
-    /// targets that ask for reports. Requires feature level 18.
+    /// targets that ask for reports.
     #[prost(enumeration = "ReportOn", optional, tag = "7")]
     pub report_on: ::core::option::Option<i32>,
 }
@@ -660,8 +658,7 @@ pub struct CronSchedule {
     /// The handling of local times that a daylight saving time change skips or repeats. Defaults to AUTO.
     #[prost(enumeration = "DstRule", tag = "3")]
     pub dst: i32,
-    /// The name of a business calendar. Occurrences on its non-working days are left out, unless `shift` is set. Requires
-    /// feature level 10.
+    /// The name of a business calendar. Occurrences on its non-working days are left out, unless `shift` is set.
     #[prost(string, tag = "4")]
     pub calendar: ::prost::alloc::string::String,
     /// With `calendar`: a positive N moves each occurrence to the Nth working day on or after its date, and a negative N to
@@ -681,11 +678,11 @@ pub struct RepeatSchedule {
     /// The time of the first occurrence. Defaults to the submission time.
     #[prost(message, optional, tag = "3")]
     pub first_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// If true, each further occurrence is due `interval` after the end of the previous run. Requires feature level 16.
+    /// If true, each further occurrence is due `interval` after the end of the previous run.
     #[prost(bool, optional, tag = "4")]
     pub fixed_delay: ::core::option::Option<bool>,
     /// If true, `count` is a number of runs: an occurrence that gets no run, because of an overlap, a misfire or a
-    /// suspension, does not use it up. Requires feature level 18.
+    /// suspension, does not use it up.
     #[prost(bool, optional, tag = "5")]
     pub count_runs: ::core::option::Option<bool>,
 }
@@ -1025,8 +1022,8 @@ pub enum OnConflict {
     /// Rejects the submission.
     Reject = 3,
     /// Like REPLACE, but a repeat job keeps its next time and the used part of its count, as it does in an update. Workers
-    /// declare their schedules with it. Reads return REPLACE. Requires feature level 18. From level 19 on, every cron or
-    /// repeat job also keeps its active runs, and the first interval after a change from cron to repeat starts at the change.
+    /// declare their schedules with it. Reads return REPLACE. Every cron or repeat job also keeps its active runs, and the
+    /// first interval after a change from cron to repeat starts at the change.
     Continue = 4,
 }
 impl OnConflict {
@@ -1556,7 +1553,7 @@ pub struct OpenClientResponse {
     /// The log position at which the command was committed.
     #[prost(message, optional, tag = "3")]
     pub committed: ::core::option::Option<Committed>,
-    /// The cluster's feature level. It is 0 if the JobTracker's release is older than level 9.
+    /// The cluster's feature level.
     #[prost(uint32, tag = "4")]
     pub feature_level: u32,
 }
@@ -1569,8 +1566,7 @@ pub struct SubmitJobRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "2")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    /// If true, the call returns its plan and changes nothing. Send it only at feature level 17 or later, because an older
-    /// JobTracker may ignore the field and act.
+    /// If true, the call returns its plan and changes nothing.
     #[prost(bool, tag = "3")]
     pub dry_run: bool,
 }
@@ -1724,8 +1720,7 @@ pub struct TerminateRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "3")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    /// For a workflow: lets the steps that run always or on failure run, even if the job is suspended. Requires feature
-    /// level 13.
+    /// For a workflow: lets the steps that run always or on failure run, even if the job is suspended.
     #[prost(bool, tag = "4")]
     pub cleanup: bool,
 }
@@ -1754,28 +1749,26 @@ pub struct RetryRequest {
     /// A human-readable reason, recorded in the job log. At most 256 printable characters.
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
-    /// For a workflow: steps that run again completely, even if they succeeded. Requires feature level 9.
+    /// For a workflow: steps that run again completely, even if they succeeded.
     #[prost(string, repeated, tag = "6")]
     pub rerun_steps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// For a workflow: steps that did not succeed and are to count as successful without running again.
     #[prost(string, repeated, tag = "7")]
     pub skip_steps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// If true, the new run keeps no checkpoints, signals or finished steps. Requires feature level 16.
+    /// If true, the new run keeps no checkpoints, signals or finished steps.
     #[prost(bool, optional, tag = "8")]
     pub from_start: ::core::option::Option<bool>,
-    /// If true, the call returns its plan and changes nothing. Send it only at feature level 17 or later, because an older
-    /// JobTracker may ignore the field and act.
+    /// If true, the call returns its plan and changes nothing.
     #[prost(bool, tag = "9")]
     pub dry_run: bool,
-    /// If true, the call fails with PRECONDITION_FAILED and changes nothing if it may repeat or drop work. Send it only at
-    /// feature level 18 or later, because an older JobTracker may ignore the field in a gRPC request and act.
+    /// If true, the call fails with PRECONDITION_FAILED and changes nothing if it may repeat or drop work.
     #[prost(bool, tag = "10")]
     pub if_safe: bool,
     /// The `run_id` that a dry run of this request returned. The call fails with PRECONDITION_FAILED if another run may have
-    /// taken on the work since. Like `if_safe`, it needs feature level 18.
+    /// taken on the work since.
     #[prost(string, tag = "11")]
     pub planned_run_id: ::prost::alloc::string::String,
-    /// If true, `job_id` and `task` select the most recent run that is FAILED or DEAD. Requires feature level 19.
+    /// If true, `job_id` and `task` select the most recent run that is FAILED or DEAD.
     #[prost(bool, tag = "12")]
     pub include_failed: bool,
     /// Selects the most recent dead run of a job, as an alternative to `run_id`.
@@ -1826,7 +1819,7 @@ pub struct DismissRunRequest {
     /// A human-readable reason, recorded in the job log and the audit log. At most 256 printable characters.
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
-    /// If true, `job_id` and `task` select the most recent run that is FAILED or DEAD. Requires feature level 19.
+    /// If true, `job_id` and `task` select the most recent run that is FAILED or DEAD.
     #[prost(bool, tag = "6")]
     pub include_failed: bool,
     /// Selects the most recent dead run of a job, as an alternative to `run_id`.
@@ -1871,8 +1864,7 @@ pub struct SuspendRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "5")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    /// When the suspension ends by itself. If unset, it lasts until the job is resumed. Send it only at feature level 19 or
-    /// later, because an older JobTracker ignores the field.
+    /// When the suspension ends by itself. If unset, it lasts until the job is resumed.
     #[prost(message, optional, tag = "6")]
     pub end: ::core::option::Option<PauseEnd>,
     /// The name of the person who makes the request, as free text. At most 128 characters. Defaults to the token's name.
@@ -2013,20 +2005,18 @@ pub struct TriggerRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "5")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    /// Replaces the payload or parameters for this run only. Requires feature level 8.
+    /// Replaces the payload or parameters for this run only.
     #[prost(message, optional, tag = "6")]
     pub overrides: ::core::option::Option<RunOverrides>,
-    /// If true, the call returns its plan and changes nothing. Send it only at feature level 17 or later, because an older
-    /// JobTracker may ignore the field and act.
+    /// If true, the call returns its plan and changes nothing.
     #[prost(bool, tag = "7")]
     pub dry_run: bool,
-    /// If true, the call fails with PRECONDITION_FAILED and changes nothing if it may repeat or drop work. It also fails if the job
-    /// is cancelled or suspended, or is periodic, has run before and is not overdue. Send it only at
-    /// feature level 18 or later, because an older JobTracker may ignore the field in a gRPC request and act.
+    /// If true, the call fails with PRECONDITION_FAILED and changes nothing if it may repeat or drop work. It also fails if
+    /// the job is cancelled or suspended, or is periodic, has run before and is not overdue.
     #[prost(bool, tag = "8")]
     pub if_safe: bool,
     /// The `run_id` that a dry run of this request returned. The call fails with PRECONDITION_FAILED if another run may have
-    /// taken on the work since. Like `if_safe`, it needs feature level 18.
+    /// taken on the work since.
     #[prost(string, tag = "9")]
     pub planned_run_id: ::prost::alloc::string::String,
     /// The job, identified by its id or its task key.
@@ -2135,8 +2125,7 @@ pub struct UpdateRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "7")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    /// If true, the call returns its plan and changes nothing. Send it only at feature level 17 or later, because an older
-    /// JobTracker may ignore the field and act.
+    /// If true, the call returns its plan and changes nothing.
     #[prost(bool, tag = "8")]
     pub dry_run: bool,
     /// The job, identified by its id or its task key.
@@ -2609,29 +2598,24 @@ pub struct ListJobsRequest {
     /// the jobs that a page scans, so a large fan-out can produce empty pages.
     #[prost(bool, tag = "23")]
     pub top_level_only: bool,
-    /// If true, restricts the results to jobs that `snapshot restore --missed hold` suspended for review. A JobTracker that
-    /// does not support feature level 12 ignores this field.
+    /// If true, restricts the results to jobs that `snapshot restore --missed hold` suspended for review.
     #[prost(bool, tag = "24")]
     pub held: bool,
-    /// If true, restricts the results to on-demand jobs, which have the job type REPEAT. If false, omits them. A JobTracker
-    /// that does not support feature level 13 ignores this field.
+    /// If true, restricts the results to on-demand jobs, which have the job type REPEAT. If false, omits them.
     #[prost(bool, optional, tag = "30")]
     pub on_demand: ::core::option::Option<bool>,
-    /// If true, lists the runs whose failure is open: nothing has repeated their work, and nobody has dismissed them. The queue
-    /// must be FINISHED, which is then the default, or DEAD. A JobTracker that does not support feature level 17 ignores this
-    /// field and the next.
+    /// If true, lists the runs whose failure is open: nothing has repeated their work, and nobody has dismissed them. The
+    /// queue must be FINISHED, which is then the default, or DEAD.
     #[prost(bool, tag = "31")]
     pub open_failures: bool,
     /// Like `open_failures`, but lists only the runs of the problem with this `failure_group` or `failure_selection`.
     #[prost(string, tag = "32")]
     pub failure_group: ::prost::alloc::string::String,
-    /// If true, restricts the results to runs that wait for an automatic retry. Use it with the waiting queue. A JobTracker
-    /// that does not support feature level 17 ignores this field.
+    /// If true, restricts the results to runs that wait for an automatic retry. Use it with the waiting queue.
     #[prost(bool, tag = "33")]
     pub retrying: bool,
-    /// Restricts the results to jobs whose payload or params contain this text, ignoring case. At most 256 characters. Secret
-    /// params never match. Each page searches a bounded amount of input. An older JobTracker ignores this field in a gRPC
-    /// call, so check `input_searched` in the response.
+    /// Restricts the results to jobs whose payload or params contain this text, ignoring case. At most 256 characters.
+    /// Secret params never match. Each page searches a bounded amount of input.
     #[prost(string, tag = "34")]
     pub input_contains: ::prost::alloc::string::String,
 }
@@ -3038,7 +3022,7 @@ pub struct GetLogsRequest {
     pub include_children: bool,
     /// Returns only the entries that were written after this `cursor` of an earlier response. `start` begins at the first
     /// entry. `page_size` then defaults to 1,000, and a page can be short or empty even if `at_end` is false. It cannot be
-    /// combined with `page_token` or `include_children`, and `level_min` must stay the same. Requires feature level 19.
+    /// combined with `page_token` or `include_children`, and `level_min` must stay the same.
     ///
     /// It follows up to 64 unfinished runs of a job at once, and later runs wait for their turn. It omits two entries that
     /// are derived from a run's current state: the pending stop request and the note that a result was resent. It also omits
@@ -4260,9 +4244,9 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Retry"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
-        /// Removes a dead run from the dead queue without running it. The run stays in the history, and its job does not
-        /// change. If the request identifies a job, dismisses its last dead run. Requires feature level 7. From level 17 on, it
-        /// also closes the failure of a run that failed, was skipped or has an unknown outcome.
+        /// Removes a dead run from the dead queue without running it. The run stays in the history, and its job does not change.
+        /// If the request identifies a job, dismisses its last dead run. It also closes the failure of a run that failed, was
+        /// skipped or has an unknown outcome.
         pub async fn dismiss_run(
             &mut self,
             request: impl tonic::IntoRequest<super::DismissRunRequest>,
@@ -4666,9 +4650,9 @@ pub mod job_service_server {
             &self,
             request: tonic::Request<super::RetryRequest>,
         ) -> impl Future<Output = std::result::Result<tonic::Response<super::RetryResponse>, tonic::Status>> + std::marker::Send;
-        /// Removes a dead run from the dead queue without running it. The run stays in the history, and its job does not
-        /// change. If the request identifies a job, dismisses its last dead run. Requires feature level 7. From level 17 on, it
-        /// also closes the failure of a run that failed, was skipped or has an unknown outcome.
+        /// Removes a dead run from the dead queue without running it. The run stays in the history, and its job does not change.
+        /// If the request identifies a job, dismisses its last dead run. It also closes the failure of a run that failed, was
+        /// skipped or has an unknown outcome.
         fn dismiss_run(
             &self,
             request: tonic::Request<super::DismissRunRequest>,
@@ -5849,7 +5833,7 @@ pub struct Token {
     /// The time at which the token was last used, accurate to one hour.
     #[prost(message, optional, tag = "9")]
     pub last_use_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// All roles that the token grants, in the order of the enum. Older servers return only `role`.
+    /// All roles that the token grants, in the order of the enum.
     #[prost(enumeration = "Role", repeated, tag = "10")]
     pub roles: ::prost::alloc::vec::Vec<i32>,
 }
@@ -5914,7 +5898,7 @@ pub struct GetCallerResponse {
     /// Set if the caller is a person who logged in through single sign-on. `name` is then the person's name.
     #[prost(message, optional, tag = "7")]
     pub login_session: ::core::option::Option<LoginSession>,
-    /// All roles of the caller, in the order of the enum. Older servers return only `role`.
+    /// All roles of the caller, in the order of the enum.
     #[prost(enumeration = "Role", repeated, tag = "8")]
     pub roles: ::prost::alloc::vec::Vec<i32>,
 }
@@ -5940,8 +5924,7 @@ pub struct CreateTokenRequest {
     /// again.
     #[prost(message, optional, tag = "6")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    /// The roles whose permissions the token combines. Leave `role` unset, so that an older server rejects the request.
-    /// More than one role requires feature level 14.
+    /// The roles whose permissions the token combines. Leave `role` unset.
     #[prost(enumeration = "Role", repeated, tag = "7")]
     pub roles: ::prost::alloc::vec::Vec<i32>,
 }
@@ -7114,7 +7097,7 @@ pub struct TargetRoute {
     #[prost(string, repeated, tag = "4")]
     pub rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// If true, the target also receives the reports of the jobs that match the node groups, owners and tags. A PagerDuty
-    /// target cannot. Requires feature level 18.
+    /// target cannot.
     #[prost(bool, tag = "5")]
     pub reports: bool,
 }
@@ -7146,7 +7129,6 @@ pub struct SetTargetRequest {
     #[prost(message, optional, tag = "7")]
     pub idempotency: ::core::option::Option<Idempotency>,
     /// If true, a webhook receives one notification per incident instead of one per alarm. The other formats always do.
-    /// Requires feature level 17.
     #[prost(bool, tag = "8")]
     pub incidents: bool,
 }
@@ -7233,7 +7215,7 @@ pub enum TargetFormat {
     Wecom = 6,
     /// An email, sent through the SMTP server in the JobTracker's configuration.
     Mail = 7,
-    /// A Microsoft Teams Workflows webhook. Requires feature level 18, like the following formats.
+    /// A Microsoft Teams Workflows webhook.
     Teams = 8,
     /// A Discord webhook.
     Discord = 9,
@@ -7397,8 +7379,8 @@ pub mod alarm_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.AlarmService", "ListAlarms"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
-        /// Suppresses an alarm's notifications for a period. A later call replaces the end time of an existing silence.
-        /// A scoped token must name a subject within its scope. The rule `all` requires feature level 19.
+        /// Suppresses an alarm's notifications for a period. A later call replaces the end time of an existing silence. A scoped
+        /// token must name a subject within its scope.
         pub async fn silence_alarm(
             &mut self,
             request: impl tonic::IntoRequest<super::SilenceAlarmRequest>,
@@ -7471,7 +7453,7 @@ pub mod alarm_service_client {
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Creates a notification target, or replaces the settings of one that this call created earlier. ListAlarms lists the
-        /// targets. Requires feature level 8.
+        /// targets.
         pub async fn set_target(
             &mut self,
             request: impl tonic::IntoRequest<super::SetTargetRequest>,
@@ -7495,7 +7477,7 @@ pub mod alarm_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.AlarmService", "SetTarget"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
-        /// Deletes a notification target. Targets from configuration files cannot be deleted. Requires feature level 8.
+        /// Deletes a notification target. Targets from configuration files cannot be deleted.
         pub async fn delete_target(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteTargetRequest>,
@@ -7545,8 +7527,8 @@ pub mod alarm_service_server {
             tonic::Response<super::ListAlarmsResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Suppresses an alarm's notifications for a period. A later call replaces the end time of an existing silence.
-        /// A scoped token must name a subject within its scope. The rule `all` requires feature level 19.
+        /// Suppresses an alarm's notifications for a period. A later call replaces the end time of an existing silence. A scoped
+        /// token must name a subject within its scope.
         fn silence_alarm(
             &self,
             request: tonic::Request<super::SilenceAlarmRequest>,
@@ -7571,7 +7553,7 @@ pub mod alarm_service_server {
             tonic::Status,
         >> + std::marker::Send;
         /// Creates a notification target, or replaces the settings of one that this call created earlier. ListAlarms lists the
-        /// targets. Requires feature level 8.
+        /// targets.
         fn set_target(
             &self,
             request: tonic::Request<super::SetTargetRequest>,
@@ -7579,7 +7561,7 @@ pub mod alarm_service_server {
             tonic::Response<super::SetTargetResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Deletes a notification target. Targets from configuration files cannot be deleted. Requires feature level 8.
+        /// Deletes a notification target. Targets from configuration files cannot be deleted.
         fn delete_target(
             &self,
             request: tonic::Request<super::DeleteTargetRequest>,
@@ -8603,7 +8585,7 @@ pub struct SetCalendarRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "7")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    /// If set, this job set owns the calendar, and the call fails if another one does. Requires feature level 13.
+    /// If set, this job set owns the calendar, and the call fails if another one does.
     #[prost(string, tag = "8")]
     pub job_set: ::prost::alloc::string::String,
     /// With `job_set`: takes the calendar from another set.
@@ -8630,7 +8612,7 @@ pub struct DeleteCalendarRequest {
     #[prost(message, optional, tag = "2")]
     pub idempotency: ::core::option::Option<Idempotency>,
     /// If set, the calendar is pruned from this job set: it is deleted unless it is in use, in which case it only leaves the
-    /// set. A calendar that the set does not own is left alone. Requires feature level 13.
+    /// set. A calendar that the set does not own is left alone.
     #[prost(string, tag = "3")]
     pub job_set: ::prost::alloc::string::String,
 }
@@ -8832,7 +8814,7 @@ pub mod calendar_service_client {
                 );
             crate::unary::ask(&mut self.inner, req, path).await
         }
-        /// Creates or replaces a calendar. Occurrences after the change follow the new days. Requires feature level 10.
+        /// Creates or replaces a calendar. Occurrences after the change follow the new days.
         pub async fn set_calendar(
             &mut self,
             request: impl tonic::IntoRequest<super::SetCalendarRequest>,
@@ -8930,7 +8912,7 @@ pub mod calendar_service_server {
             tonic::Response<super::GetCalendarMonthResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Creates or replaces a calendar. Occurrences after the change follow the new days. Requires feature level 10.
+        /// Creates or replaces a calendar. Occurrences after the change follow the new days.
         fn set_calendar(
             &self,
             request: tonic::Request<super::SetCalendarRequest>,
@@ -9346,8 +9328,8 @@ pub struct SubscribeResponse {
     /// All JobTrackers that the responding JobTracker knows.
     #[prost(message, repeated, tag = "3")]
     pub jobtrackers: ::prost::alloc::vec::Vec<JobTrackerAddress>,
-    /// The cluster id of the responding JobTracker. Empty before Init, and in older releases. A client that follows an
-    /// advertised address compares this id with the one that a configured address reports.
+    /// The cluster id of the responding JobTracker. Empty before Init. A client that follows an advertised address compares
+    /// this id with the one that a configured address reports.
     #[prost(string, tag = "4")]
     pub cluster_id: ::prost::alloc::string::String,
     /// The responding JobTracker's view of the leadership.
@@ -9732,15 +9714,13 @@ pub struct StatusResponse {
     /// The cluster time, as recorded in the state machine.
     #[prost(message, optional, tag = "6")]
     pub time: ::core::option::Option<::prost_types::Timestamp>,
-    /// The feature level that is enabled. FinishUpgrade raises it. 0 comes from a release that predates feature levels,
-    /// and is equivalent to 1.
+    /// The feature level that is enabled. FinishUpgrade raises it.
     #[prost(uint32, tag = "7")]
     pub feature_level: u32,
     /// The longest round-trip time between members that the responding JobTracker's timeouts tolerate.
     #[prost(message, optional, tag = "8")]
     pub round_trip_max: ::core::option::Option<::prost_types::Duration>,
-    /// The version of the IANA time zone database in the responding JobTracker's binary, such as `2026a`. Empty in older
-    /// releases.
+    /// The version of the IANA time zone database in the responding JobTracker's binary, such as `2026a`.
     #[prost(string, tag = "9")]
     pub time_zone_data: ::prost::alloc::string::String,
 }
@@ -9825,8 +9805,8 @@ pub struct InitRequest {
     /// The client or peer addresses of the initial voters. If empty, the configured addresses (`--join`) are used.
     #[prost(string, repeated, tag = "1")]
     pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The initial feature level. A lower level lets JobTrackers of an older release join the cluster. 0 means the highest
-    /// level that all initial voters support.
+    /// The initial feature level. Level 19 lets JobTrackers of release 0.1.3 join the cluster. 0 means the highest level
+    /// that all initial voters support.
     #[prost(uint32, tag = "2")]
     pub feature_level: u32,
 }
@@ -11549,8 +11529,7 @@ pub struct SetGateRequest {
     #[prost(message, optional, tag = "5")]
     pub idempotency: ::core::option::Option<Idempotency>,
     /// If set, the limits come from the files of this job set, which then owns the gate. The call fails if another set owns
-    /// the gate, or if it would change the limits of an overridden gate. It excludes `expected_revision`, and requires
-    /// feature level 13.
+    /// the gate, or if it would change the limits of an overridden gate. It excludes `expected_revision`.
     #[prost(string, tag = "6")]
     pub job_set: ::prost::alloc::string::String,
     /// With `job_set`: takes the gate from another set, and replaces an operator's limits.
@@ -11611,12 +11590,10 @@ pub struct ReleaseGateKeyRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "4")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    /// If set, the call fails with PRECONDITION_FAILED if another run than this one has halted the key. Send it only at feature
-    /// level 18 or later, because an older JobTracker may ignore the field in a gRPC request and act.
+    /// If set, the call fails with PRECONDITION_FAILED if another run than this one has halted the key.
     #[prost(string, tag = "5")]
     pub halted_by_run_id: ::prost::alloc::string::String,
-    /// If true, the call resets the key's breaker instead, and never lifts a halt. Send it only at feature level 19 or later,
-    /// because an older JobTracker may ignore the field in a gRPC request and lift a halt.
+    /// If true, the call resets the key's breaker instead, and never lifts a halt.
     #[prost(bool, tag = "6")]
     pub breaker: bool,
 }
@@ -11643,7 +11620,7 @@ pub struct DeleteGateRequest {
     #[prost(message, optional, tag = "3")]
     pub idempotency: ::core::option::Option<Idempotency>,
     /// If set, the gate is pruned from this job set: it is deleted unless it is in use, in which case it only leaves the
-    /// set. A gate that the set does not own is left alone. Requires feature level 13.
+    /// set. A gate that the set does not own is left alone.
     #[prost(string, tag = "4")]
     pub job_set: ::prost::alloc::string::String,
 }
@@ -11666,7 +11643,7 @@ pub mod gate_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Manages the gates of node groups. Changes require feature level 10.
+    /// Manages the gates of node groups.
     #[derive(Debug, Clone)]
     pub struct GateServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -11950,7 +11927,7 @@ pub mod gate_service_server {
             tonic::Status,
         >> + std::marker::Send;
     }
-    /// Manages the gates of node groups. Changes require feature level 10.
+    /// Manages the gates of node groups.
     #[derive(Debug)]
     pub struct GateServiceServer<T> {
         inner: Arc<T>,
@@ -14717,8 +14694,7 @@ pub struct PauseGroupRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "4")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    /// When the pause ends by itself. If unset, it lasts until the group is resumed. Send it only at feature level 19 or
-    /// later, because an older JobTracker ignores the field.
+    /// When the pause ends by itself. If unset, it lasts until the group is resumed.
     #[prost(message, optional, tag = "5")]
     pub end: ::core::option::Option<PauseEnd>,
 }
@@ -14841,7 +14817,7 @@ pub struct ListPausesResponse {
     /// The silence of all alarms. Unset if there is none.
     #[prost(message, optional, tag = "7")]
     pub all_alarms: ::core::option::Option<Hold>,
-    /// The cluster's feature level. A pause can have an end from level 19 on.
+    /// The cluster's feature level.
     #[prost(uint32, tag = "8")]
     pub feature_level: u32,
     /// The log position and cluster time at which the data was read.
@@ -15500,8 +15476,7 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "ResumeGroup"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
-        /// Pauses dispatch for every node group, including those that are created later. Requires feature
-        /// level 19 and a token without a scope.
+        /// Pauses dispatch for every node group, including those that are created later. Requires a token without a scope.
         pub async fn pause_all_groups(
             &mut self,
             request: impl tonic::IntoRequest<super::PauseAllGroupsRequest>,
@@ -15525,8 +15500,8 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.NodeService", "PauseAllGroups"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
-        /// Lifts the pause of all node groups. The pauses of single groups and suspensions remain. Requires feature level 19 and
-        /// a token without a scope.
+        /// Lifts the pause of all node groups. The pauses of single groups and suspensions remain. Requires a token without a
+        /// scope.
         pub async fn resume_all_groups(
             &mut self,
             request: impl tonic::IntoRequest<super::ResumeAllGroupsRequest>,
@@ -15577,7 +15552,7 @@ pub mod node_service_client {
         }
         /// Cancels one batch of the node group's one-shot jobs that have never started. Repeat the call with `next_page_token`
         /// and a new idempotency key until the token is empty. It spares schedules, on-demand jobs, steps, retries, parked runs,
-        /// jobs that a restore holds, and jobs that were submitted or changed after the first call. Requires feature level 19.
+        /// jobs that a restore holds, and jobs that were submitted or changed after the first call.
         pub async fn cancel_waiting(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelWaitingRequest>,
@@ -15752,8 +15727,7 @@ pub mod node_service_server {
             tonic::Response<super::ResumeGroupResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Pauses dispatch for every node group, including those that are created later. Requires feature
-        /// level 19 and a token without a scope.
+        /// Pauses dispatch for every node group, including those that are created later. Requires a token without a scope.
         fn pause_all_groups(
             &self,
             request: tonic::Request<super::PauseAllGroupsRequest>,
@@ -15761,8 +15735,8 @@ pub mod node_service_server {
             tonic::Response<super::PauseAllGroupsResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Lifts the pause of all node groups. The pauses of single groups and suspensions remain. Requires feature level 19 and
-        /// a token without a scope.
+        /// Lifts the pause of all node groups. The pauses of single groups and suspensions remain. Requires a token without a
+        /// scope.
         fn resume_all_groups(
             &self,
             request: tonic::Request<super::ResumeAllGroupsRequest>,
@@ -15781,7 +15755,7 @@ pub mod node_service_server {
         >> + std::marker::Send;
         /// Cancels one batch of the node group's one-shot jobs that have never started. Repeat the call with `next_page_token`
         /// and a new idempotency key until the token is empty. It spares schedules, on-demand jobs, steps, retries, parked runs,
-        /// jobs that a restore holds, and jobs that were submitted or changed after the first call. Requires feature level 19.
+        /// jobs that a restore holds, and jobs that were submitted or changed after the first call.
         fn cancel_waiting(
             &self,
             request: tonic::Request<super::CancelWaitingRequest>,
@@ -16607,14 +16581,14 @@ pub struct JobDefinition {
     #[prost(string, repeated, tag = "2")]
     pub stored_secret_params: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The job's previous task id in the same node group. That job takes the new task id and keeps its job id, runs, secret
-    /// parameters and history. It has no effect once the new task id belongs to a job set. Requires feature level 13.
+    /// parameters and history. It has no effect once the new task id belongs to a job set.
     #[prost(string, tag = "3")]
     pub renamed_from: ::prost::alloc::string::String,
-    /// If true, the job is suspended until a definition without this field is applied. Requires feature level 13.
+    /// If true, the job is suspended until a definition without this field is applied.
     #[prost(bool, tag = "4")]
     pub suspended: bool,
     /// Limits for gates that the job names without declaring them. They are used only to create a gate that is missing, so
-    /// that the job need not be applied after the one that declares the gate. Below feature level 13, the gate must exist.
+    /// that the job need not be applied after the one that declares the gate.
     #[prost(message, repeated, tag = "5")]
     pub fallback_gates: ::prost::alloc::vec::Vec<GateDefinition>,
 }
@@ -16894,8 +16868,7 @@ pub struct RollbackJobRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "6")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    /// If true, the call returns its plan and changes nothing. Send it only at feature level 17 or later, because an older
-    /// JobTracker may ignore the field and act.
+    /// If true, the call returns its plan and changes nothing.
     #[prost(bool, tag = "7")]
     pub dry_run: bool,
     /// The job, identified by its id or its task key.
@@ -16960,8 +16933,7 @@ pub struct ListSchedulesRequest {
     /// The order of the results. Defaults to HEALTH.
     #[prost(enumeration = "ScheduleOrder", tag = "11")]
     pub order: i32,
-    /// Restricts the results to these jobs, at most 1,000. They are looked up directly. A JobTracker that does not support
-    /// feature level 19 ignores this field.
+    /// Restricts the results to these jobs, at most 1,000. They are looked up directly.
     #[prost(string, repeated, tag = "12")]
     pub job_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -17457,7 +17429,7 @@ pub mod schedule_service_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Applies job definitions, reads and restores their revisions, and lists schedules with their recent results. Every
-    /// JobTracker accepts every call. Calls that change something require feature level 8.
+    /// JobTracker accepts every call.
     #[derive(Debug, Clone)]
     pub struct ScheduleServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -17591,7 +17563,7 @@ pub mod schedule_service_client {
         }
         /// Reports the schedules that a process has in its code, and prunes those that no process of the application has
         /// declared for `prune_after`. Submit the schedules first, and repeat this call until the process stops. It is always
-        /// safe to retry. Requires feature level 14.
+        /// safe to retry.
         pub async fn declare_schedules(
             &mut self,
             request: impl tonic::IntoRequest<super::DeclareSchedulesRequest>,
@@ -17827,7 +17799,7 @@ pub mod schedule_service_server {
         >> + std::marker::Send;
         /// Reports the schedules that a process has in its code, and prunes those that no process of the application has
         /// declared for `prune_after`. Submit the schedules first, and repeat this call until the process stops. It is always
-        /// safe to retry. Requires feature level 14.
+        /// safe to retry.
         fn declare_schedules(
             &self,
             request: tonic::Request<super::DeclareSchedulesRequest>,
@@ -17896,7 +17868,7 @@ pub mod schedule_service_server {
         >> + std::marker::Send;
     }
     /// Applies job definitions, reads and restores their revisions, and lists schedules with their recent results. Every
-    /// JobTracker accepts every call. Calls that change something require feature level 8.
+    /// JobTracker accepts every call.
     #[derive(Debug)]
     pub struct ScheduleServiceServer<T> {
         inner: Arc<T>,
@@ -18517,12 +18489,10 @@ pub struct ActOnJobsRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "4")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    /// If true, the call returns its plan and changes nothing. Send it only at feature level 17 or later, because an older
-    /// JobTracker may ignore the field and act.
+    /// If true, the call returns its plan and changes nothing.
     #[prost(bool, tag = "5")]
     pub dry_run: bool,
-    /// For SUSPEND: when the suspensions end by themselves. Send it only at feature level 19 or later, because an older
-    /// JobTracker ignores the field.
+    /// For SUSPEND: when the suspensions end by themselves.
     #[prost(message, optional, tag = "6")]
     pub end: ::core::option::Option<PauseEnd>,
     /// For SUSPEND: the name of the person who makes the request, as free text. At most 128 characters.
@@ -19159,8 +19129,7 @@ pub struct Hello {
     /// The TaskTracker's process id, for display.
     #[prost(uint32, tag = "14")]
     pub pid: u32,
-    /// The labels that the TaskTracker offers, at most 32. It also gets jobs that require no labels. Below feature level 9
-    /// they are ignored.
+    /// The labels that the TaskTracker offers, at most 32. It also gets jobs that require no labels.
     #[prost(btree_map = "string, string", tag = "15")]
     pub labels: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -19213,21 +19182,20 @@ pub struct SessionLimits {
     /// The time that a terminated execution has to stop before it is killed.
     #[prost(message, optional, tag = "4")]
     pub terminate_grace: ::core::option::Option<::prost_types::Duration>,
-    /// The maximum size of each string of an ErrorOrigin in bytes. Longer strings are truncated. It is 0 below feature
-    /// level 18, where a result must have no origin.
+    /// The maximum size of each string of an ErrorOrigin in bytes. Longer strings are truncated.
     #[prost(uint32, tag = "5")]
     pub error_origin_bytes_max: u32,
-    /// The maximum number of samples in one poll. It is 0 below feature level 18, where a poll must have no samples.
+    /// The maximum number of samples in one poll.
     #[prost(uint32, tag = "6")]
     pub samples_per_poll_max: u32,
     /// The size up to which an execution's last log lines should be sent in its result, in bytes. A line counts as its text
-    /// and 32 bytes. It is 0 below feature level 18, where a result must have no lines.
+    /// and 32 bytes.
     #[prost(uint32, tag = "7")]
     pub result_lines_bytes_max: u32,
-    /// The maximum size of a progress message in bytes. It is 0 below feature level 19, where progress must have no message.
+    /// The maximum size of a progress message in bytes.
     #[prost(uint32, tag = "8")]
     pub progress_message_bytes_max: u32,
-    /// Whether a result may have `dismissed`. It is false below feature level 19.
+    /// Whether a result may have `dismissed`.
     #[prost(bool, tag = "9")]
     pub accepts_dismissed_results: bool,
 }
@@ -19341,7 +19309,7 @@ pub struct JobPush {
     /// work. If unset, it equals `run_id`.
     #[prost(string, optional, tag = "23")]
     pub checkpoint_scope: ::core::option::Option<::prost::alloc::string::String>,
-    /// The job's `at_most_once` option. Older JobTrackers leave it unset.
+    /// The job's `at_most_once` option.
     #[prost(bool, optional, tag = "24")]
     pub at_most_once: ::core::option::Option<bool>,
     /// For a scheduled run of a job with `repeat.count_runs`: how many runs the schedule created before this one. It starts
@@ -19352,7 +19320,7 @@ pub struct JobPush {
     /// it with the `Retry-After` of the response.
     #[prost(message, optional, tag = "31")]
     pub retry_backoff: ::core::option::Option<::prost_types::Duration>,
-    /// The number of retries that remain if this execution fails. Older JobTrackers leave it unset.
+    /// The number of retries that remain if this execution fails.
     #[prost(uint32, optional, tag = "32")]
     pub retries_left: ::core::option::Option<u32>,
     /// True if the job has `secret_payload`, which the steps that this execution returns then inherit.
@@ -19400,8 +19368,7 @@ pub struct ExecutionResult {
     /// then records a RESEND entry.
     #[prost(bool, tag = "9")]
     pub resent: bool,
-    /// Where the exception of a failed execution was raised, if that is known. Send it only while
-    /// `SessionLimits.error_origin_bytes_max` is above 0, because the HTTP API of an older JobTracker rejects it.
+    /// Where the exception of a failed execution was raised, if that is known.
     #[prost(message, optional, tag = "10")]
     pub error_origin: ::core::option::Option<ErrorOrigin>,
     /// The execution's last log lines, which are stored before the result and need no commit of their own. Send them only
@@ -19723,20 +19690,18 @@ pub struct PollRequest {
     >,
     /// True while the TaskTracker has no room for new executions, for example because it shares its slots with other node
     /// groups. Unlike with `draining`, it keeps its sticky keys and takes part in broadcasts. Executions that were already
-    /// dispatched still arrive. An older JobTracker rejects or ignores this field.
+    /// dispatched still arrive.
     #[prost(bool, tag = "12")]
     pub full: bool,
     /// Set this in a copy of a poll whose response is still downloading. The copy only renews the lease, and returns at once
-    /// without jobs. It fails with SESSION_UNKNOWN if the leader has no open session for the process. Until the cluster is at
-    /// feature level 17, it can be rejected. Do not send it over gRPC before then, because an older JobTracker ignores the field.
+    /// without jobs. It fails with SESSION_UNKNOWN if the leader has no open session for the process.
     #[prost(bool, tag = "13")]
     pub heartbeat_only: bool,
     /// With `heartbeat_only`, this names the session of a stream whose acknowledgements are queued behind pushes. Send such a
     /// poll on another connection. Its response has only the session id and the lease.
     #[prost(string, tag = "14")]
     pub session_id: ::prost::alloc::string::String,
-    /// The oldest samples that no response has acknowledged, in chronological order. Send them only while
-    /// `SessionLimits.samples_per_poll_max` is above 0, because the HTTP API of an older JobTracker rejects them.
+    /// The oldest samples that no response has acknowledged, in chronological order.
     #[prost(message, repeated, tag = "15")]
     pub samples: ::prost::alloc::vec::Vec<Sample>,
 }
@@ -19887,8 +19852,7 @@ pub struct EmitResponse {
     /// The number of items that the execution has emitted so far.
     #[prost(uint32, tag = "1")]
     pub items: u32,
-    /// The cluster's feature level. An older JobTracker returns 0 and ignores `only_if`, `optional` and `secrets`, so an
-    /// execution whose steps use them must fail if this is below 13.
+    /// The cluster's feature level.
     #[prost(uint32, tag = "2")]
     pub feature_level: u32,
 }
@@ -20414,7 +20378,7 @@ pub mod task_tracker_service_client {
         }
         /// Stores items, or the steps with which the run continues, for a running execution. They take effect only if the
         /// execution then succeeds. The call returns after they are committed, and can be retried with the same request. Every
-        /// call must have succeeded before the TaskTracker reports success. Requires feature level 9.
+        /// call must have succeeded before the TaskTracker reports success.
         pub async fn emit(
             &mut self,
             request: impl tonic::IntoRequest<super::EmitRequest>,
@@ -20460,8 +20424,8 @@ pub mod task_tracker_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "ReadInputs"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
-        /// Stores a checkpoint, begins a wait, or marks the run as at most once, for a running execution. The call returns
-        /// after the commit, and can be retried with the same request. Requires feature level 16.
+        /// Stores a checkpoint, begins a wait, or marks the run as at most once, for a running execution. The call returns after
+        /// the commit, and can be retried with the same request.
         pub async fn write_checkpoint(
             &mut self,
             request: impl tonic::IntoRequest<super::WriteCheckpointRequest>,
@@ -20572,7 +20536,7 @@ pub mod task_tracker_service_server {
         ) -> impl Future<Output = std::result::Result<tonic::Response<super::ReturnResponse>, tonic::Status>> + std::marker::Send;
         /// Stores items, or the steps with which the run continues, for a running execution. They take effect only if the
         /// execution then succeeds. The call returns after they are committed, and can be retried with the same request. Every
-        /// call must have succeeded before the TaskTracker reports success. Requires feature level 9.
+        /// call must have succeeded before the TaskTracker reports success.
         fn emit(
             &self,
             request: tonic::Request<super::EmitRequest>,
@@ -20586,8 +20550,8 @@ pub mod task_tracker_service_server {
             tonic::Response<super::ReadInputsResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Stores a checkpoint, begins a wait, or marks the run as at most once, for a running execution. The call returns
-        /// after the commit, and can be retried with the same request. Requires feature level 16.
+        /// Stores a checkpoint, begins a wait, or marks the run as at most once, for a running execution. The call returns after
+        /// the commit, and can be retried with the same request.
         fn write_checkpoint(
             &self,
             request: tonic::Request<super::WriteCheckpointRequest>,
@@ -21904,7 +21868,7 @@ pub mod workflow_service_client {
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Submits a workflow that runs a copy of a periodic job once for each of its scheduled times in a range, at most
-        /// 100,000. The periodic job itself is not affected. Requires feature level 9.
+        /// 100,000. The periodic job itself is not affected.
         pub async fn backfill(
             &mut self,
             request: impl tonic::IntoRequest<super::BackfillRequest>,
@@ -21928,8 +21892,7 @@ pub mod workflow_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Backfill"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
-        /// Sends a signal to an active run, which keeps it until the run or one of its descendants receives it. Requires
-        /// feature level 16.
+        /// Sends a signal to an active run, which keeps it until the run or one of its descendants receives it.
         pub async fn signal(
             &mut self,
             request: impl tonic::IntoRequest<super::SignalRequest>,
@@ -22023,7 +21986,7 @@ pub mod workflow_service_server {
             request: tonic::Request<super::ExplainRequest>,
         ) -> impl Future<Output = std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status>> + std::marker::Send;
         /// Submits a workflow that runs a copy of a periodic job once for each of its scheduled times in a range, at most
-        /// 100,000. The periodic job itself is not affected. Requires feature level 9.
+        /// 100,000. The periodic job itself is not affected.
         fn backfill(
             &self,
             request: tonic::Request<super::BackfillRequest>,
@@ -22031,8 +21994,7 @@ pub mod workflow_service_server {
             tonic::Response<super::BackfillResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Sends a signal to an active run, which keeps it until the run or one of its descendants receives it. Requires
-        /// feature level 16.
+        /// Sends a signal to an active run, which keeps it until the run or one of its descendants receives it.
         fn signal(
             &self,
             request: tonic::Request<super::SignalRequest>,

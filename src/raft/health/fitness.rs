@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{DiskHealth, Health, millis};
+use super::{Health, millis};
 use crate::pb;
 
 /// A node is behind if it has more committed entries than this to apply, or has needed longer than `BEHIND_MAX` for them.
@@ -96,16 +96,6 @@ impl Fitness {
             loop_stalled_for: report.loop_stalled_ms.map(Duration::from_millis),
         }
     }
-
-    /// Older releases report only their disk. The other facts are assumed to hold.
-    pub(crate) fn from_status(status: &pb::PeerStatusResponse) -> Fitness {
-        let of_older_release = || Fitness {
-            disk_stalled_for: DiskHealth::from_wire(status.disk.unwrap_or_default()).stall(),
-            space: if status.disk_low { Space::Low } else { Space::Sufficient },
-            ..Fitness::default()
-        };
-        status.fitness.clone().map_or_else(of_older_release, Fitness::from_wire)
-    }
 }
 
 impl Health {
@@ -122,19 +112,5 @@ impl Health {
             snapshot_error,
             loop_stalled_for: self.loop_stall(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn status_of_an_older_release_yields_its_disk_facts() {
-        let disk = Some(pb::DiskReport { log_pending_ms: 9_000, ..Default::default() });
-        let fitness =
-            Fitness::from_status(&pb::PeerStatusResponse { disk, disk_low: true, ..Default::default() });
-        assert_eq!((fitness.disk_stalled_for, fitness.space), (Some(Duration::from_secs(9)), Space::Low));
-        assert_eq!(Fitness::from_status(&pb::PeerStatusResponse::default()).problem(), None);
     }
 }

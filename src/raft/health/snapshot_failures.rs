@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use raftsman_storage::NodeId;
 
-/// The start of the receiver's error message. Older releases send no other sign of this failure.
+/// The start of the receiver's error message. The sender recognises the failure by it.
 pub(crate) const CANNOT_RECEIVE: &str = "cannot receive the snapshot";
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 /// Well below the default `raft.repair_timeout`, after which a damaged node stops waiting for its snapshot.

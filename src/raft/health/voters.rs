@@ -46,11 +46,8 @@ impl Voters {
             return;
         };
         let result = self.responding.entry(voter).or_default();
-        // Older releases send no report, and are assumed to be healthy.
-        if let Some(disk) = response.disk {
-            result.log_pending = Duration::from_millis(disk.log_pending_ms);
-            result.unreturned_polls += 1;
-        }
+        result.log_pending = Duration::from_millis(response.disk.unwrap_or_default().log_pending_ms);
+        result.unreturned_polls += 1;
     }
 
     /// Returns whether `voter` rejects entries because its log hangs.

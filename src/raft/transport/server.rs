@@ -395,6 +395,7 @@ impl PeerService for PeerPort {
         if !self.node.has_quorum() {
             status.leader_id = 0;
         }
+        status.feature_level_max = self.node.feature_level_max();
         status.disk = Some(shared.health.disk_report());
         status.damage = self.node.awaits_repair().unwrap_or_default().to_owned();
         let fitness = self.node.fitness();

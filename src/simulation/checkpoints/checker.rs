@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use raftsman_domain::{Action, ExecutionId, RunId};
 use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, CheckpointRow, SignalRow, StoreId};
 use raftsman_state_machine::schema::command::{Retry, RetryTarget};
-use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::{Applied, Command, LogEntry, Reply, StateMachine};
@@ -29,8 +28,6 @@ pub(crate) struct CheckpointChecker {
     last_executions: BTreeMap<RunId, (ExecutionId, Protection)>,
     /// The runs whose user code has begun the work that must not be repeated.
     protected_work: BTreeSet<RunId>,
-    /// The executions of a feature level at which a cancel hides an unknown outcome.
-    dispatched_before_rule: BTreeSet<ExecutionId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,9 +98,7 @@ impl CheckpointChecker {
                 let is_stopped = history.no_more_attempts.contains(&run);
                 let is_unknown =
                     row.extension.outcome_unknown && (is_stopped || row.final_state == FinalState::Dead);
-                if is_in_doubt != is_unknown
-                    && !(is_stopped && self.dispatched_before_rule.contains(execution))
-                {
+                if is_in_doubt != is_unknown {
                     let end = history.executions[execution].end;
                     return Err(format!(
                         "the at-most-once run {run} ended as {end:?}, but its row is {row:?}"
@@ -163,9 +158,6 @@ impl CheckpointChecker {
         history: &mut History,
     ) -> Result<(), CheckFailure> {
         self.check_may_start(push.run)?;
-        if !Rule::UnknownOutcomesAreKept.applies_at(history.level) {
-            self.dispatched_before_rule.insert(push.execution);
-        }
         if push.spec.extension.at_most_once {
             self.protect(push.run, push.execution, Protection::JobOption);
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use raftsman_domain::{JobId, JobSpec, NodeGroup, Position, RequestId, RunId, TaskId};
-use raftsman_jobtracker::{CommandError, Committed, queue_of};
+use raftsman_jobtracker::{CommandError, Committed};
 use raftsman_state_machine::schema::command::{
     Cancel, Fingerprint, JobRef, RequestKey, Retry, RetryTarget, Submit, Terminate,
 };
@@ -119,7 +119,7 @@ impl World {
             (up.tracker.clone(), call.command.clone(), self.clients.newest);
         let results = Arc::clone(&self.clients.results);
         self.hosts[host].spawn(async move {
-            let result = tracker.command(queue_of(&command), command, within).await;
+            let result = tracker.command(command.admission_queue(), command, within).await;
             results.lock().push((number, acked_before, result));
         });
     }

@@ -172,7 +172,7 @@ impl Options {
         };
         Options {
             workload,
-            levels: LevelPlan::of(seed, workload.required_level()),
+            levels: LevelPlan::of(seed),
             hosts,
             fault_phase,
             trackers,

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use raftsman_domain::{Action, Breaker, ExecutionId, GateKey, GateName, Millis, NodeGroup, RunId, Timestamp};
 use raftsman_state_machine::schema::command::Completion;
 use raftsman_state_machine::schema::gate::GateChange;
-use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::AttemptEnd;
 use raftsman_state_machine::{Applied, Command, LogEntry, Reply, StateMachine};
@@ -32,8 +31,6 @@ pub(super) fn breaker() -> Breaker {
 
 #[derive(Debug, Default)]
 pub(crate) struct BreakerChecker {
-    /// Whether the cluster has reached the feature level of breakers.
-    pub(super) is_supported: bool,
     keys: BTreeMap<KeyId, Key>,
     executions: BTreeMap<ExecutionId, Execution>,
 }
@@ -66,7 +63,6 @@ impl BreakerChecker {
         machine: &StateMachine,
         history: &mut History,
     ) -> Result<(), CheckFailure> {
-        self.is_supported = Rule::GatesHaveBreakers.applies_at(machine.feature_level());
         let (mut failed, mut may_reset, mut pushes) = (Vec::new(), BTreeSet::new(), Vec::new());
         for (command, reply) in entry.commands.iter().zip(&applied.replies) {
             match (command, reply) {

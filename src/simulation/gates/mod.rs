@@ -61,7 +61,7 @@ impl dyn Environment + '_ {
             0..=19 => self.change_random_gate(),
             20..=24 => self.release_keys(),
             25..=30 => self.edit_calendar(),
-            31..=50 if self.workload().breaker_checker.is_supported => self.call_one_endpoint(),
+            31..=50 => self.call_one_endpoint(),
             _ => {}
         }
     }

@@ -13,7 +13,6 @@ use raftsman_domain::{
     Timestamp,
 };
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
-use raftsman_state_machine::schema::level::COMPOSITION;
 use raftsman_state_machine::schema::reply::{OperationReply, Push, SubmitReply};
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, AttemptEnd, FinalState, HistoryRow};
 use raftsman_state_machine::{Applied, Command, LogEntry, Reply, RunState, StateMachine};
@@ -360,8 +359,7 @@ fn activated_jobs(reply: &Reply) -> Vec<JobId> {
 
 /// Whether a suspension took the retries of a periodic run. That does not halt its key.
 fn is_ended_by_suspension(machine: &StateMachine, id: RunId, row: &HistoryRow) -> bool {
-    machine.feature_level() >= COMPOSITION
-        && row.final_state == FinalState::Failed
+    row.final_state == FinalState::Failed
         && row
             .attempts
             .last()

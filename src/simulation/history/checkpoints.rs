@@ -4,7 +4,6 @@ use raftsman_domain::{ExecutionId, RunId};
 use raftsman_state_machine::Reply;
 use raftsman_state_machine::schema::checkpoint::Signal;
 use raftsman_state_machine::schema::command::RequestKey;
-use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::reply::Rejection;
 
 use super::{CheckFailure, ExecutionEnd, History, RequestIdentity};
@@ -32,7 +31,6 @@ impl History {
 
     pub(super) fn signalled(&mut self, signal: &Signal, reply: &Reply) -> Result<(), CheckFailure> {
         if let RequestKey::Id { id, .. } = &signal.request
-            && Rule::RejectedSignalsCanBeRedelivered.applies_at(self.level)
             && matches!(reply, Reply::Rejected(_))
             && !self.replies.contains_key(&RequestIdentity::Id(id.clone()))
         {

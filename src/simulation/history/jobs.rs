@@ -5,7 +5,6 @@ use std::sync::Arc;
 use raftsman_domain::{ExecutionId, JobId, JobSpec, JobType, RunId, Schedule};
 use raftsman_state_machine::Reply;
 use raftsman_state_machine::schema::command::{JobRef, RetryTarget, Submit};
-use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::reply::{CancelReply, Rejection, SubmitReply};
 
 use super::{CheckFailure, ExecutionEnd, History, Revision};
@@ -17,13 +16,12 @@ impl History {
             return Err(format!("a submit returned {reply:?}"));
         };
         for (spec, response) in submit.jobs.iter().zip(responses) {
-            let (from, level) = (self.now, self.level);
+            let from = self.now;
             let revision = |number| Revision {
                 number,
                 spec: Arc::clone(spec),
                 from,
                 until: None,
-                level,
                 keeps_first_time: false,
                 anchor: from,
             };
@@ -66,8 +64,7 @@ impl History {
         }
         // Running executions of the old revision continue but get no further attempt, unless only the times change.
         let keeps_runs = self.jobs.get(&job).and_then(|revisions| revisions.last()).is_some_and(|last| {
-            Rule::TuningKeepsActiveRun.applies_at(self.level)
-                && last.spec.is_periodic()
+            last.spec.is_periodic()
                 && revision.spec.is_periodic()
                 && (&last.spec.kind, &last.spec.params) == (&revision.spec.kind, &revision.spec.params)
         });
@@ -80,9 +77,7 @@ impl History {
         };
         if let Some(last) = revisions.last_mut() {
             revision.keeps_first_time = matches!((&last.spec.schedule, &revision.spec.schedule), (Schedule::Repeat(old), Schedule::Repeat(new)) if old.first == new.first);
-            if last.spec.schedule == revision.spec.schedule
-                && Rule::ReplacementsKeepCronAnchor.applies_at(self.level)
-            {
+            if last.spec.schedule == revision.spec.schedule {
                 revision.anchor = last.anchor;
             }
             last.until = last.until.or(Some(settled_until));

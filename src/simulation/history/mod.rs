@@ -22,7 +22,6 @@ use raftsman_domain::{
     RequestId, RunId, SessionId, Timestamp, WorkCalendar,
 };
 use raftsman_state_machine::schema::command::{DispatchOnly, OfflineReason, ReclaimReason, RequestKey};
-use raftsman_state_machine::schema::level::COMPOSITION;
 use raftsman_state_machine::{Applied, Command, LogEntry, Reply};
 
 use super::coverage::{EventCounts, RareEvent};
@@ -58,8 +57,6 @@ pub(super) struct Revision {
     pub(super) spec: Arc<JobSpec>,
     /// The cluster time at which the revision was submitted.
     pub(super) from: Timestamp,
-    /// The feature level at that time.
-    pub(super) level: u32,
     /// Whether the previous revision was a repeat job with the same first time.
     pub(super) keeps_first_time: bool,
     /// The time from which an `@every` expression counts.
@@ -127,10 +124,6 @@ pub(super) struct History {
     outputs: BTreeMap<ExecutionId, outputs::Output>,
     /// The execution that emitted each item, by the item's payload.
     producers: BTreeMap<Bytes, ExecutionId>,
-    /// The feature level, or 0 below `COMPOSITION`.
-    pub(super) level: u32,
-    /// The entry that raised the feature level to one at which returned steps pass on their items.
-    composition_since: Option<u64>,
     /// The workflows in which a retry was asked to repeat steps.
     reruns: BTreeSet<JobId>,
     /// The cancelled jobs, with the sequence number of the cancel.
@@ -286,11 +279,6 @@ impl History {
             }
             (Command::SetCalendar(set), Reply::Changed(true)) => {
                 self.calendar_changed(set);
-                Ok(())
-            }
-            (Command::RaiseLevel(raise), _) if raise.to >= COMPOSITION => {
-                self.level = self.level.max(raise.to);
-                self.composition_since.get_or_insert(self.index);
                 Ok(())
             }
             (Command::SetLimits(set), _) => {

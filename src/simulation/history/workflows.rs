@@ -89,7 +89,7 @@ impl History {
             Children::ItemsFrom(source) => {
                 let is_repeated =
                     self.manual_retries.keys().chain(self.triggered.keys()).any(|run| run.job == job);
-                if is_repeated { 0 } else { self.items_of(RunId { job, number: 0 }, source)[0] }
+                if is_repeated { 0 } else { self.items_of(RunId { job, number: 0 }, source) }
             }
             _ => 1,
         };
@@ -103,9 +103,8 @@ impl History {
         step.kind.is_none() || (0..total).all(has_succeeded)
     }
 
-    /// The number of items that the children of a step have published for its successors. A workflow that was active during
-    /// an upgrade has two possible numbers, the smaller one first.
-    pub(crate) fn items_of(&self, parent: RunId, step: &StepName) -> Vec<u32> {
+    /// The number of items that the children of a step have published for its successors.
+    pub(crate) fn items_of(&self, parent: RunId, step: &StepName) -> u32 {
         let count = |run: &RunId| u32::try_from(self.published(*run).items).expect("few items");
         let (mut own, mut returned) = (0, 0);
         for (run, _) in self.children.iter().filter(|(_, place)| place.run == parent && place.step == *step) {
@@ -116,11 +115,7 @@ impl History {
                 own += count(run);
             }
         }
-        match self.composition_since {
-            None => vec![own],
-            Some(index) if index < parent.job.0.index() => vec![own + returned],
-            Some(_) => vec![own, own + returned],
-        }
+        own + returned
     }
 
     /// Whether the run is a child whose parent was terminated, or whose root was cancelled or can time out or stop on a

@@ -32,7 +32,7 @@ mod pause_cluster;
 mod pause_queue;
 mod plan;
 mod prune_jobs;
-mod raise_level;
+pub(crate) mod raise_level;
 mod reclaim;
 pub(super) mod resume;
 mod resume_queue;

@@ -11,7 +11,7 @@ use crate::tables::transaction::Change;
 
 /// A level that this release does not support stops the node, because its state would otherwise diverge from
 /// the other replicas.
-pub(super) fn apply(change: &mut Change<'_>, raise: &RaiseLevel) -> Result<Reply, BaseError> {
+pub(crate) fn apply(change: &mut Change<'_>, raise: &RaiseLevel) -> Result<Reply, BaseError> {
     if raise.to > NEWEST {
         return Err(BaseError::UnsupportedLevel { level: raise.to });
     }

@@ -53,11 +53,6 @@ impl Limits {
 }
 
 impl Indexes {
-    /// Whether the session's TaskTracker has registered the number of its process.
-    pub fn has_process(&self, session: SessionId) -> bool {
-        self.tracker_of(session).is_some_and(|row| row.extension.process != 0)
-    }
-
     /// The other online sessions of the session's process.
     pub fn neighbours(&self, session: SessionId) -> impl Iterator<Item = SessionId> {
         let sessions = self.tracker_of(session).and_then(|row| self.processes.0.get(&row.extension.process));

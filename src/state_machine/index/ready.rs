@@ -97,16 +97,6 @@ impl ReadyGroup {
         !self.suspects.is_empty() || self.other_suspects > 0
     }
 
-    /// Returns the number of plain runs of these kinds that are dispatched before the first suspected poison job,
-    /// and whether there is such a job. An empty set means all kinds.
-    pub fn before_suspect(&self, kinds: &BTreeSet<Kind>) -> (usize, bool) {
-        let taken = || self.kinds.iter().filter(|(kind, _)| kind.is_accepted_by(kinds));
-        match self.first(kinds, RunClass::SuspectedPoison) {
-            Some(first) => (taken().map(|(_, ranks)| ranks.range(..first).count()).sum(), true),
-            None => (taken().map(|(_, ranks)| ranks.len()).sum(), false),
-        }
-    }
-
     /// Returns the plain run of this class that a TaskTracker with these kinds would get first. An empty set means
     /// all kinds.
     pub fn first(&self, kinds: &BTreeSet<Kind>, class: RunClass) -> Option<&ReadyRank> {

@@ -8,7 +8,6 @@ use crate::lifecycle::checkpoints::review::{stop_workflow, suspend_job};
 use crate::lifecycle::suspension;
 use crate::query::overdue::SnapshotState;
 use crate::schema::key::Key;
-use crate::schema::level::Rule;
 use crate::schema::limits::DUE_PER_ENTRY_MAX;
 use crate::schema::row::ActiveRun;
 use crate::tables::base_store::BaseError;
@@ -28,15 +27,9 @@ pub(super) fn next_runs(
         if let Some(active) = change.active_run(run)?
             && may_have_continued(&active, change.now(), missed)
         {
-            // Any job may have set the mark after its signal, so a restore for review holds every signal wait. So does any
-            // restore at a feature level that cannot hold the job later, at its timeout. With `RunLate`, releases let a
-            // wait with time left continue.
-            let can_hold_later = Rule::RestoredTimeoutsNeedReview.applies_at(change.feature_level());
+            // Any job may have set the mark after its signal, so a restore for review holds every signal wait.
             let awaits_signal = active.extension.wait.as_ref().is_some_and(|wait| wait.signal.is_some());
-            let continues = missed == MissedPolicy::RunLate
-                && active.extension.wait.as_ref().is_some_and(|wait| wait.until > change.now());
-            let is_protected =
-                awaits_signal && !can_hold_later && !continues || leads_to_protected_work(change, run)?;
+            let is_protected = leads_to_protected_work(change, run)?;
             if is_protected || awaits_signal && missed == MissedPolicy::Hold {
                 protect(change, active.extension.child.as_ref().map_or(run, |link| link.root), is_protected)?;
             }

@@ -37,7 +37,7 @@ use crate::{Effect, StateMachine, WriteBuffer};
 const SEEDS: u64 = 34;
 /// The seeds from this one on reach all rare cases, whereas the lowest seeds do not.
 const SEED_FIRST: u64 = 33;
-const RELEASED_LEVELS: [u32; 6] = [FIRST, PURGE, HISTORY_BYTES, CHECKPOINTS, 17, 18];
+const RELEASED_LEVELS: [u32; 7] = [FIRST, PURGE, HISTORY_BYTES, CHECKPOINTS, 17, 18, 19];
 const STEPS: usize = 550;
 /// The number of `Expire` commands per entry. The model has no work limit, so the state machine needs several
 /// to keep up.

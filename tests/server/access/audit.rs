@@ -98,25 +98,18 @@ async fn every_action_is_audited_with_its_caller_whichever_node_received_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn audit_log_is_paginated_and_bounded_by_its_limit() {
-    let cluster = Cluster::at_first_feature_level(1).await;
-    let (status, response) =
-        send_from_client_ip(&cluster, 0, (Method::GET, "/v1/audit"), "", Value::Null).await;
-    let reason = &response["error"]["details"][0]["reason"];
-    assert_eq!((status.is_success(), reason.as_str()), (false, Some("NODE_BEHIND")), "{response}");
+    let cluster = Cluster::at_feature_level(1, level::FLOOR).await;
     let mut client = ClusterServiceClient::new(cluster.channel(0).await);
     let limits = |name: &str, value| pb::SetLimitsRequest {
         changes: vec![pb::LimitChange { name: name.into(), value }],
         ..Default::default()
     };
-    let early =
-        client.set_limits(limits("audit_max", 5)).await.expect_err("the limit needs a higher feature level");
-    assert!(early.message().contains("finish-upgrade"), "{early}");
     let raised = client
         .finish_upgrade(pb::FinishUpgradeRequest {})
         .await
         .expect("the only node is upgraded")
         .into_inner();
-    assert!(raised.feature_level >= level::AUDIT);
+    assert_eq!(raised.feature_level, level::NEWEST);
     for n in 0..12 {
         let path = format!("/v1/groups/{}/{}", "trade", if n % 2 == 0 { "pause" } else { "resume" });
         let (status, _) = send_from_client_ip(&cluster, 0, (Method::POST, &path), "", json!({})).await;
@@ -135,11 +128,11 @@ async fn audit_log_is_paginated_and_bounded_by_its_limit() {
     }
     let all: Vec<u64> = (0..13).rev().collect();
     assert_eq!(seen, all, "the upgrade and every later action are listed");
-    client.set_limits(limits("audit_max", 5)).await.expect("the upgrade is finished");
+    client.set_limits(limits("audit_max", 5)).await.expect("the limit is valid");
     let count = || cluster.nodes[0].with_state(|machine| machine.tables().meta().audit.count());
     wait::until_async("the oldest records to be purged", async || {
         let expire = raftsman::state_machine::Command::Expire;
-        let queue = raftsman::jobtracker::queue_of(&expire);
+        let queue = expire.admission_queue();
         cluster.nodes[0].command(queue, expire, wait::TIMEOUT).await.expect("the node is the leader");
         count() <= 5
     })

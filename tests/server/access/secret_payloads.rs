@@ -10,7 +10,7 @@ use raftsman::protocol::Reason;
 use raftsman_test_kit::wait;
 use serde_json::{Value, json};
 
-use crate::support::auth::{cluster_with_auth, cluster_with_auth_and, cluster_with_auth_at_level};
+use crate::support::auth::{cluster_with_auth, cluster_with_auth_and};
 use crate::support::dynamic_client::{DynamicClient, all_calls, long_sessions, text};
 use crate::support::receivers::http_receiver;
 
@@ -299,54 +299,5 @@ async fn job_that_is_read_and_sent_back_keeps_its_payloads_or_is_rejected() {
     let mut worker = Worker { api, polls: 0 };
     assert_eq!(worker.run("EXECUTE_SUCCESS").await["payload"], format!("{MARKER} a"));
     assert_eq!(worker.run("EXECUTE_SUCCESS").await["payload"], MARKER);
-    cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn secret_payloads_long_ids_and_dismissed_results_wait_for_their_feature_level() {
-    let (cluster, admin) = cluster_with_auth_at_level(1, 18, long_sessions).await;
-    let api = DynamicClient::new(&cluster, 0, &admin);
-    let long = "单".repeat(256);
-    let key = json!({ "request_id": long });
-    let plain = |task: &str| json!({ "task_id": task, "node_group": "later", "kind": "k", "cron": yearly() });
-    let silence =
-        json!({ "rule": "job_failed", "subject": format!("later/{long}"), "span": "60s", "by": "ann" });
-    let calls = [
-        ("SubmitJob", json!({ "job": job("secret", &json!({ "node_group": "later" })) })),
-        ("SubmitJob", json!({ "job": plain(&long) })),
-        ("SubmitJob", json!({ "job": plain("keyed"), "idempotency": key })),
-        (
-            "PauseGroup",
-            json!({ "node_group": "later", "by": "ann", "idempotency": { "request_id": "p".repeat(65) } }),
-        ),
-        ("ApplyJobs", json!({ "job_set": "files", "jobs": [{ "job": plain(&"a".repeat(65)) }] })),
-        (
-            "ApplyJobs",
-            json!({ "job_set": "files", "jobs": [{ "job": job("filed", &json!({ "cron": yearly() })) }] }),
-        ),
-        ("SilenceAlarm", silence),
-    ];
-    let worker = Worker { api: api.clone(), polls: 0 };
-    for (poll_number, is_upgraded) in [(1, false), (2, true)] {
-        for (name, request) in &calls {
-            let output = format!("{:?}", api.call(name, request.clone()).await);
-            assert_eq!(output.contains("finish-upgrade"), !is_upgraded, "{name}: {output}");
-            assert!(
-                !is_upgraded || output.starts_with("Ok") && !output.contains("REFUSED"),
-                "{name}: {output}"
-            );
-        }
-        let id = api.submit(json!({ "task_id": "expected", "node_group": "trade", "kind": "k" })).await;
-        let poll = worker.call("Poll", json!({ "capacity": 1, "poll_number": poll_number })).await;
-        assert!(is_upgraded || poll["limits"]["accepts_dismissed_results"] != true, "{poll}");
-        let result = json!({ "execution": poll["jobs"][0]["execution"], "action": "EXECUTE_FAILED", "dismissed": true });
-        worker.call("Complete", json!({ "results": [result] })).await;
-        let run = api.ok("GetRun", json!({ "run_id": format!("{id}/0") })).await["run"].take();
-        assert_eq!((&run["state"], run["dismissed"] == true), (&json!("FAILED"), is_upgraded));
-        api.ok("FinishUpgrade", json!({})).await;
-    }
-    let error =
-        api.call("SubmitJob", json!({ "job": plain(&"a".repeat(257)) })).await.expect_err("it is too long");
-    assert_eq!(error.reason, Reason::InvalidArgument);
     cluster.stop().await;
 }

@@ -5,13 +5,13 @@ use raftsman::state_machine::schema::level;
 use raftsman_test_kit::wait;
 use serde_json::json;
 
-use crate::support::auth::cluster_with_auth_at_level;
+use crate::support::auth::cluster_with_auth_and;
 use crate::support::child_process::run_cli;
 use crate::support::dynamic_client::{DynamicClient, long_sessions};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_token_submits_and_runs_jobs_within_its_scope_until_it_is_revoked() {
-    let (cluster, admin) = cluster_with_auth_at_level(3, level::NEWEST, long_sessions).await;
+    let (cluster, admin) = cluster_with_auth_and(3, long_sessions).await;
     let admin = DynamicClient::new(&cluster, (cluster.leader().await + 1) % 3, &admin);
     wait::until_async("the follower to apply the token", async || {
         admin.call("ListTokens", json!({})).await.ok()
@@ -58,12 +58,12 @@ async fn one_token_submits_and_runs_jobs_within_its_scope_until_it_is_revoked() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_requested_role_is_silently_dropped() {
-    let (cluster, admin) = cluster_with_auth_at_level(1, level::TOKEN_ROLES - 1, long_sessions).await;
+    let (cluster, admin) = cluster_with_auth_and(1, long_sessions).await;
     let admin = DynamicClient::new(&cluster, 0, &admin);
     for (role, roles, expected) in [
         (None, &["VIEWER"][..], None),
         (Some("VIEWER"), &["VIEWER"], None),
-        (None, &["VIEWER", "TASKTRACKER"], Some(Reason::NodeBehind)),
+        (None, &["VIEWER", "TASKTRACKER"], None),
         (Some("VIEWER"), &["TASKTRACKER"], Some(Reason::InvalidArgument)),
         (None, &[], Some(Reason::InvalidArgument)),
     ] {
@@ -71,12 +71,6 @@ async fn no_requested_role_is_silently_dropped() {
         assert_eq!(result.err().map(|error| error.reason), expected, "{role:?} {roles:?}");
     }
     let create = ["auth", "create", "app", "--role", "tasktracker", "--role", "submitter", "-o", "id"];
-    let early = run_cli(&admin, &create).await;
-    assert!(
-        !early.status.success() && String::from_utf8_lossy(&early.stderr).contains("finish-upgrade"),
-        "{early:?}"
-    );
-    admin.ok("FinishUpgrade", json!({})).await;
     let secret = String::from_utf8(run_cli(&admin, &create).await.stdout).unwrap();
     let app = DynamicClient::new(&cluster, 0, secret.trim());
     for output in [run_cli(&app, &["auth", "whoami"]).await, run_cli(&admin, &["auth", "list"]).await] {

@@ -11,7 +11,7 @@ use raftsman_test_kit::wait::Wait;
 use raftsman_test_kit::{process, wait};
 use serde_json::{Value, json};
 
-use crate::support::auth::{cluster_with_auth, cluster_with_auth_and, cluster_with_auth_at_level};
+use crate::support::auth::{cluster_with_auth, cluster_with_auth_and};
 use crate::support::child_process::{Server, raftsman, run_cli};
 use crate::support::cluster::Cluster;
 use crate::support::dynamic_client::{DynamicClient, all_calls, long_sessions};
@@ -311,10 +311,9 @@ async fn feedback_listen_exits_5_when_it_is_denied_or_its_token_is_revoked() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_expiring_token_is_a_doctor_finding_and_after_the_upgrade_an_alarm() {
-    let (cluster, admin) = cluster_with_auth_at_level(1, 6, |options| {
+async fn an_expiring_token_is_a_doctor_finding_and_an_alarm() {
+    let (cluster, admin) = cluster_with_auth_and(1, |options| {
         options.alarms.evaluate_every = Duration::from_millis(20);
-        options.alarms.thresholds.no_tasktracker_after = Duration::ZERO;
     })
     .await;
     let admin = DynamicClient::new(&cluster, 0, &admin);
@@ -338,15 +337,6 @@ async fn an_expiring_token_is_a_doctor_finding_and_after_the_upgrade_an_alarm() 
         let alarms = admin.ok("ListAlarms", json!({ "rule": rule })).await["alarms"].as_array()?.clone();
         Some(alarms).filter(|alarms| !alarms.is_empty())
     };
-    // Another alarm shows that the rules have been evaluated since.
-    admin.submit(json!({ "task_id": "t", "node_group": "idle", "kind": "k" })).await;
-    wait::until_async("the rules to be evaluated", async || alarms("no_tasktracker").await).await;
-    assert_eq!(alarms("token_expiry").await, None, "older nodes could not read the alarm");
-    let silence =
-        admin.call("SilenceAlarm", json!({ "rule": "token_expiry", "span": "1h", "by": "ann" })).await;
-    assert_eq!(silence.map_err(|error| error.reason), Err(Reason::NodeBehind));
-
-    admin.ok("FinishUpgrade", json!({})).await;
     let raised = wait::until_async("the alarm", async || alarms("token_expiry").await).await;
     assert!(
         raised.len() == 1 && raised[0]["text"].to_string().contains("(expiring) expires in"),

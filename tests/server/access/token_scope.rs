@@ -9,7 +9,7 @@ use raftsman::state_machine::schema::level::{GATES, NEWEST};
 use raftsman_test_kit::wait;
 use serde_json::{Value, json};
 
-use crate::support::auth::cluster_with_auth_at_level;
+use crate::support::auth::cluster_with_auth_and;
 use crate::support::cluster::Cluster;
 use crate::support::dynamic_client::{DynamicClient, all_calls, long_sessions, text};
 use crate::support::http_client::http;
@@ -85,22 +85,17 @@ async fn finish(api: &DynamicClient, identity: &str, job: Value, error: &str) ->
 
 impl ScopeFixture {
     /// The token is limited to node groups.
-    async fn by_group(nodes: usize, level: u32) -> ScopeFixture {
-        ScopeFixture::new(nodes, level, json!([]), ("payroll", "own")).await
+    async fn by_group(nodes: usize) -> ScopeFixture {
+        ScopeFixture::new(nodes, json!([]), ("payroll", "own")).await
     }
 
     /// The token is also limited to a kind, and shares its group with other kinds.
-    async fn by_kind(nodes: usize, level: u32) -> ScopeFixture {
-        ScopeFixture::new(nodes, level, json!(["own"]), ("trade", "other")).await
+    async fn by_kind(nodes: usize) -> ScopeFixture {
+        ScopeFixture::new(nodes, json!(["own"]), ("trade", "other")).await
     }
 
-    async fn new(
-        nodes: usize,
-        level: u32,
-        kinds: Value,
-        (group, kind): (&'static str, &'static str),
-    ) -> ScopeFixture {
-        let (cluster, admin) = cluster_with_auth_at_level(nodes, level, long_sessions).await;
+    async fn new(nodes: usize, kinds: Value, (group, kind): (&'static str, &'static str)) -> ScopeFixture {
+        let (cluster, admin) = cluster_with_auth_and(nodes, long_sessions).await;
         let leader = cluster.leader().await;
         let follower = DynamicClient::new(&cluster, (leader + 1) % nodes, &admin);
         wait::until_async("the follower to apply the token", async || {
@@ -118,12 +113,10 @@ impl ScopeFixture {
             )
         };
         let waiting = admin.submit(job("waiting", json!({ "trigger_delay": "1h" }))).await;
-        if level >= GATES {
-            admin.ok("SetGate", json!({ "node_group": "payroll", "name": SECRET })).await;
-            admin.ok("SetCalendar", json!({ "name": "office" })).await;
-            let cron = json!({ "expression": "0 0 9 * * ? 2090", "calendar": "office" });
-            admin.submit(job(SECRET, json!({ "cron": cron }))).await;
-        }
+        admin.ok("SetGate", json!({ "node_group": "payroll", "name": SECRET })).await;
+        admin.ok("SetCalendar", json!({ "name": "office" })).await;
+        let cron = json!({ "expression": "0 0 9 * * ? 2090", "calendar": "office" });
+        admin.submit(job(SECRET, json!({ "cron": cron }))).await;
         let feedback =
             json!({ "need_feedback": true, "submit_node_group": "trade", "retry": { "retries_max": 0 } });
         let dead = finish(&admin, "earlier", job("dead", feedback), SECRET).await;
@@ -343,13 +336,11 @@ impl ScopeFixture {
         let changes = ["SetGate", "SetGateKey", "ReleaseGateKey", "DeleteGate"];
         let mut cases =
             changes.map(|call| (call, json!({ "node_group": self.group, "name": "g" }), DENIED)).to_vec();
-        let has_calendar = self.cluster.nodes[0].with_state(StateMachine::feature_level) >= GATES;
-        let month = if has_calendar { FILTERED } else { Some(Reason::CalendarNotFound) };
         cases.extend([
             ("GetGate", json!({ "node_group": "payroll", "name": "g" }), DENIED),
             ("ListGates", json!({ "node_group": "payroll" }), DENIED),
             ("ListGates", json!({}), FILTERED),
-            ("GetCalendarMonth", json!({ "name": "office", "month": "2090-03" }), month),
+            ("GetCalendarMonth", json!({ "name": "office", "month": "2090-03" }), FILTERED),
         ]);
         cases
     }
@@ -418,10 +409,6 @@ impl ScopeFixture {
             let api = if call == "Listen" { &at_leader } else { &self.user };
             let result = api.call(call, request.clone()).await;
             let shown = format!("{result:?}");
-            if shown.contains("finish-upgrade") {
-                // The call does not exist at this feature level.
-                continue;
-            }
             let names_a_job = call == "SelectJobs" && shown.contains(&format!("\"{}\"", self.waiting));
             if result.err().map(|error| error.reason) != expected || shown.contains(SECRET) || names_a_job {
                 mismatches.push(format!("{call} {request}: {shown}"));
@@ -435,55 +422,41 @@ impl ScopeFixture {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_reaches_another_node_group() {
-    ScopeFixture::by_group(3, NEWEST).await.assert_nothing_outside_is_reached().await;
+    ScopeFixture::by_group(3).await.assert_nothing_outside_is_reached().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_reaches_another_kind() {
-    ScopeFixture::by_kind(3, NEWEST).await.assert_nothing_outside_is_reached().await;
+    ScopeFixture::by_kind(3).await.assert_nothing_outside_is_reached().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_call_reaches_another_kind_before_the_upgrade_is_finished() {
-    ScopeFixture::by_kind(1, 6).await.assert_nothing_outside_is_reached().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn retries_and_bulk_steps_work_within_the_scope_and_the_log_has_the_guard_from_level_7() {
-    for level in [6, NEWEST] {
-        let ScopeFixture { cluster, admin, user, own, waiting, .. } = ScopeFixture::by_kind(1, level).await;
-        let delete = json!({ "job_id": own, "idempotency": { "request_id": "d1" } });
-        for _ in 0..2 {
-            assert_eq!(user.ok("Delete", delete.clone()).await["outcome"], "DELETED");
-        }
-        let late = json!({ "execution": "1", "action": "EXECUTE_SUCCESS", "run_id": format!("{own}/0") });
-        let completed = user.ok("Complete", tasktracker("spare", "w", json!({ "results": [late] }))).await;
-        assert_eq!(
-            completed["answers"][0]["outcome"], "STALE",
-            "a deleted job must not fail a batch of results"
-        );
-        let left = user.submit(own_job("left", json!({ "trigger_delay": "1h" }))).await;
-        let step = user.ok("ActOnJobs", json!({ "act": "SUSPEND", "ids": [own, left, waiting] })).await;
-        assert_eq!(step["done"], 1, "{step}");
-        assert_eq!(
-            [&step["refused"][0]["outcome"], &step["refused"][1]["outcome"]],
-            ["NOT_FOUND"; 2],
-            "{step}"
-        );
-
-        let (mut entries, mut log) =
-            (admin.open("ExportLog", json!({})).await.expect("the call is allowed"), String::new());
-        while let Some(entry) = entries.next().await.expect("the log is read") {
-            log += &entry.to_string();
-        }
-        assert_eq!(log.contains("guard"), level == NEWEST, "level {level}");
-        cluster.stop().await;
+async fn retries_and_bulk_steps_work_within_the_scope_and_the_log_has_the_guard() {
+    let ScopeFixture { cluster, admin, user, own, waiting, .. } = ScopeFixture::by_kind(1).await;
+    let delete = json!({ "job_id": own, "idempotency": { "request_id": "d1" } });
+    for _ in 0..2 {
+        assert_eq!(user.ok("Delete", delete.clone()).await["outcome"], "DELETED");
     }
+    let late = json!({ "execution": "1", "action": "EXECUTE_SUCCESS", "run_id": format!("{own}/0") });
+    let completed = user.ok("Complete", tasktracker("spare", "w", json!({ "results": [late] }))).await;
+    assert_eq!(completed["answers"][0]["outcome"], "STALE", "a deleted job must not fail a batch of results");
+    let left = user.submit(own_job("left", json!({ "trigger_delay": "1h" }))).await;
+    let step = user.ok("ActOnJobs", json!({ "act": "SUSPEND", "ids": [own, left, waiting] })).await;
+    assert_eq!(step["done"], 1, "{step}");
+    assert_eq!([&step["refused"][0]["outcome"], &step["refused"][1]["outcome"]], ["NOT_FOUND"; 2], "{step}");
+
+    let (mut entries, mut log) =
+        (admin.open("ExportLog", json!({})).await.expect("the call is allowed"), String::new());
+    while let Some(entry) = entries.next().await.expect("the log is read") {
+        log += &entry.to_string();
+    }
+    assert!(log.contains("guard"));
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_listener_receives_its_own_feedback_from_behind_that_of_other_kinds() {
-    let ScopeFixture { cluster, admin, user, dead, .. } = ScopeFixture::by_kind(1, NEWEST).await;
+    let ScopeFixture { cluster, admin, user, dead, .. } = ScopeFixture::by_kind(1).await;
     let feedback =
         json!({ "need_feedback": true, "submit_node_group": "trade", "retry": { "retries_max": 0 } });
     let own = finish(&user, "w", own_job("mine", feedback), "failed").await;
@@ -509,7 +482,7 @@ async fn a_listener_receives_its_own_feedback_from_behind_that_of_other_kinds() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_with_children_counts_those_outside_the_scope() {
-    let ScopeFixture { cluster, admin, user, .. } = ScopeFixture::by_group(1, NEWEST).await;
+    let ScopeFixture { cluster, admin, user, .. } = ScopeFixture::by_group(1).await;
     let steps = json!([
         { "name": "inside", "kind": "own" },
         { "name": "outside", "kind": "own", "node_group": "elsewhere" },
@@ -529,7 +502,7 @@ async fn a_log_with_children_counts_those_outside_the_scope() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_job_that_leaves_the_scope_disappears_from_open_calls() {
-    let ScopeFixture { cluster, admin, user, own, .. } = ScopeFixture::by_group(1, NEWEST).await;
+    let ScopeFixture { cluster, admin, user, own, .. } = ScopeFixture::by_group(1).await;
     let mut tail =
         user.open("TailLogs", json!({ "filter": { "job_id": own } })).await.expect("the call is allowed");
     let leave = async {
@@ -557,7 +530,7 @@ async fn a_job_that_leaves_the_scope_disappears_from_open_calls() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_team_sees_and_silences_only_its_own_alarms() {
-    let ScopeFixture { cluster, admin, user, .. } = ScopeFixture::by_group(1, NEWEST).await;
+    let ScopeFixture { cluster, admin, user, .. } = ScopeFixture::by_group(1).await;
     finish(&admin, "w", own_job("mine", json!({ "retry": { "retries_max": 0 } })), "failed").await;
     for (group, task) in [("trade/eu", "nightly"), ("trade", "asia/nightly")] {
         admin.submit(own_job(task, json!({ "node_group": group, "trigger_delay": "1h" }))).await;
@@ -630,7 +603,7 @@ async fn only_a_token_for_scripts_replaces_a_script() {
     let scripts = |options: &mut raftsman::jobtracker::NodeOptions| {
         options.script_kinds = vec![Kind::new("sh").expect("the kind is valid")];
     };
-    let (cluster, admin) = cluster_with_auth_at_level(1, NEWEST, scripts).await;
+    let (cluster, admin) = cluster_with_auth_and(1, scripts).await;
     let admin = DynamicClient::new(&cluster, 0, &admin);
     admin.submit(own_job("backup", json!({ "kind": "sh", "trigger_delay": "1h" }))).await;
     let user = admin.with_new_token(json!({ "name": "user", "role": "SUBMITTER" })).await;
@@ -644,7 +617,7 @@ async fn only_a_token_for_scripts_replaces_a_script() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lts_commands_work_within_the_scope_only() {
-    let fixture = ScopeFixture::by_kind(1, NEWEST).await;
+    let fixture = ScopeFixture::by_kind(1).await;
     let before = fixture.outside().await;
     let run = async |command: &str, parameters: &[(&str, &str)]| {
         let url = format!("{}/-/{command}", fixture.user.address);
@@ -678,7 +651,7 @@ async fn lts_commands_work_within_the_scope_only() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scoped_tasktracker_can_report_many_large_results_at_once() {
-    let fixture = ScopeFixture::by_group(1, NEWEST).await;
+    let fixture = ScopeFixture::by_group(1).await;
     let result = |id: u64| json!({ "execution": id.to_string(), "action": "EXECUTE_SUCCESS", "result": "x".repeat(65_000) });
     let request = tasktracker("trade", "w", json!({ "results": Vec::from_iter((1..=70).map(result)) }));
     assert_eq!(fixture.user.call("Complete", request).await.err().map(|error| error.reason), None);
@@ -687,7 +660,7 @@ async fn scoped_tasktracker_can_report_many_large_results_at_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn result_hides_only_the_token_of_its_tasktracker() {
-    let ScopeFixture { cluster, admin, user, .. } = ScopeFixture::by_group(1, NEWEST).await;
+    let ScopeFixture { cluster, admin, user, .. } = ScopeFixture::by_group(1).await;
     let (job, execution) = start(&user, "printer", own_job("env", json!({ "kind": "env" }))).await;
     let printed = format!("{} {}", user.token, admin.token);
     let result = json!({ "execution": execution, "action": "EXECUTE_SUCCESS", "result": printed });

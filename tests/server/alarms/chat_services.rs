@@ -191,24 +191,3 @@ async fn message_has_a_user_agent_and_follows_a_group_that_became_a_supergroup()
     assert_eq!(tested.into_inner().error, "");
     cluster.stop().await;
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_chats_and_reports_wait_for_the_end_of_an_upgrade() {
-    let cluster = Cluster::at_feature_level(1, raftsman::domain::level::PLANS).await;
-    cluster.leader().await;
-    let (url, _inbox) = service(Telegram, false).await;
-    for (format, reports) in
-        [(Teams, false), (Discord, false), (Telegram, false), (pb::TargetFormat::Slack, true)]
-    {
-        let request = pb::SetTargetRequest {
-            target: "chat".into(),
-            format: format.into(),
-            url: url.clone(),
-            route: Some(pb::TargetRoute { reports, ..Default::default() }),
-            ..Default::default()
-        };
-        let status = alarms(&cluster, 0).await.set_target(request).await.expect_err("the level is too low");
-        assert_eq!(RpcError::from(status).reason, Reason::NodeBehind, "{format:?}");
-    }
-    cluster.stop().await;
-}

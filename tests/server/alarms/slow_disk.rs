@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use raftsman::domain::{JobSpec, Millis, SystemClock};
 use raftsman::jobtracker::alarm::WebhookOptions;
-use raftsman::jobtracker::{JobTracker, ListenAddresses, NodeEnvironment, NodeOptions, metrics, queue_of};
+use raftsman::jobtracker::{JobTracker, ListenAddresses, NodeEnvironment, NodeOptions, metrics};
 use raftsman::raft::{Member, TcpDial};
 use raftsman::state_machine::Command;
 use raftsman::state_machine::schema::command::{RequestKey, Submit};
@@ -78,7 +78,7 @@ async fn submit_until_blocked(tracker: JobTracker) {
     for batch in 0..1000 {
         let jobs = (0..500).map(|number| job(batch * 500 + number)).collect();
         let submit = Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() });
-        if tracker.command(queue_of(&submit), submit, wait::TIMEOUT).await.is_err() {
+        if tracker.command(submit.admission_queue(), submit, wait::TIMEOUT).await.is_err() {
             return;
         }
     }

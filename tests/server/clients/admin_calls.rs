@@ -179,33 +179,6 @@ async fn every_jobtracker_has_the_progress_and_continues_a_cursor() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_of_level_19_are_refused_below_it() {
-    let cluster = Cluster::at_feature_level(1, URL_JOBS).await;
-    let (client, raw) = (client(&cluster).await, DynamicClient::new(&cluster, 0, ""));
-    let job = client.submit(EndlessJob {}).await.unwrap();
-    let schedule = client.submit(EndlessJob {}).task_id("a").repeat(HOUR, None);
-    let closing = client.submit(EndlessJob {}).repeat(HOUR, None).close_failures(CloseFailures::OnSuccess);
-    let to_closing = JobUpdate::new().close_failures(CloseFailures::OnSuccess);
-    let reasons = [
-        closing.await.unwrap_err().reason(),
-        client.update(&job, to_closing).await.unwrap_err().reason(),
-        client.group("trade").cancel_waiting("").await.unwrap_err().reason(),
-        client.logs_after(job.id(), "").await.unwrap_err().reason(),
-        client.retry_last_failed(&job).await.unwrap_err().reason(),
-        client.schedules().put(schedule).await.unwrap_err().reason(),
-        raw.call("CancelWaiting", json!({ "node_group": "trade" })).await.err().map(|it| it.reason),
-        raw.call("Retry", json!({ "job_id": job.id(), "include_failed": true }))
-            .await
-            .err()
-            .map(|it| it.reason),
-    ];
-    assert_eq!(reasons, [Some(Reason::NodeBehind); 8]);
-    assert_eq!(client.dismiss(&job, "").await.unwrap().outcome(), pb::DismissOutcome::NotDead);
-    assert_eq!(client.info(&job).await.unwrap().state, pb::JobState::Ready);
-    cluster.stop().await;
-}
-
 #[tokio::test]
 async fn recording_client_lists_valid_submits_and_fails_every_other_call() {
     let tagging =

@@ -1,7 +1,6 @@
 //! Tests nodes that stop in the middle of an operation, and the state that callers see afterwards.
 
 use raftsman::domain::Identity;
-use raftsman::jobtracker::queue_of;
 use raftsman::protocol::pb;
 use raftsman::state_machine::Command;
 use raftsman::state_machine::schema::command::ClientOpen;
@@ -38,7 +37,7 @@ async fn stopping_leader_completes_the_calls_in_flight() {
         leadership.wait_for(|seen| seen.leader.as_ref().is_some_and(|leader| leader.id != node.raft().id()));
     wait::within("the next leader", another).await.expect("the node still runs");
     let command = Command::ClientOpen(ClientOpen { identity: Identity::new("c1").expect("a name") });
-    let done = node.command(queue_of(&command), command, wait::TIMEOUT).await;
+    let done = node.command(command.admission_queue(), command, wait::TIMEOUT).await;
     done.expect("the next leader applies the command");
     drop(in_flight);
     wait::within("the shutdown", stop).await.expect("the node stops");

@@ -1,5 +1,4 @@
-//! Tests the feature level: its initial value in a new cluster, how it is raised, and which features it
-//! enables.
+//! Tests the feature level: its initial value in a new cluster, and how it is raised.
 
 use std::time::Duration;
 
@@ -8,9 +7,10 @@ use raftsman::jobtracker::JobTracker;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::protocol::pb::node_service_client::NodeServiceClient;
 use raftsman::protocol::{Reason, RpcError, pb};
+use raftsman::raft::Member;
 use raftsman::state_machine::StateMachine;
-use raftsman::state_machine::schema::level::NEWEST;
-use raftsman_test_kit::wait::Wait;
+use raftsman::state_machine::schema::level::{FIRST, FLOOR, NEWEST};
+use raftsman_test_kit::wait::{self, Wait};
 
 use crate::support::cluster::Cluster;
 use crate::support::raw_grpc::job;
@@ -22,18 +22,13 @@ fn levels(cluster: &Cluster) -> Vec<u32> {
     cluster.nodes.iter().map(|node| node.with_state(StateMachine::feature_level)).collect()
 }
 
-fn pause() -> pb::PauseGroupRequest {
-    let idempotency = Some(pb::Idempotency { request_id: "p1".into(), ..Default::default() });
-    pb::PauseGroupRequest { node_group: "trade".into(), by: "ann".into(), idempotency, ..Default::default() }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn finished_upgrade_lets_the_next_leader_replay_responses() {
-    let cluster = Cluster::at_first_feature_level(3).await;
+async fn finished_upgrade_raises_the_level_of_every_node() {
+    let cluster = Cluster::at_feature_level(3, FLOOR).await;
     let leader = cluster.leader().await;
     let mut client = ClusterServiceClient::new(cluster.channel((leader + 1) % 3).await);
     let status = client.status(pb::StatusRequest {}).await.expect("the node responds").into_inner();
-    assert_eq!(status.feature_level, 1, "an older JobTracker can join");
+    assert_eq!(status.feature_level, FLOOR);
     assert!(status.nodes.iter().all(|node| node.feature_level_max == NEWEST), "{status:?}");
     assert!(
         status.nodes.iter().all(|node| node.build_commit == raftsman::domain::build_commit()),
@@ -46,21 +41,12 @@ async fn finished_upgrade_lets_the_next_leader_replay_responses() {
         assert_eq!(finished.into_inner(), pb::FinishUpgradeResponse { feature_level: NEWEST, already });
         assert_eq!(levels(&cluster), [NEWEST; 3]);
     }
-    let mut nodes = NodeServiceClient::new(cluster.channel(leader).await);
-    assert!(nodes.pause_group(pause()).await.expect("the call succeeds").into_inner().changed);
-    client
-        .transfer_leader(pb::TransferLeaderRequest::default())
-        .await
-        .expect("the leadership is transferred");
-    let again = nodes.pause_group(pause()).await.expect("the call succeeds").into_inner();
-    assert!(again.changed, "the new leader returns the original response");
-    assert!(again.committed.expect("the request is committed").replayed);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_cannot_finish_while_a_member_is_unreachable() {
-    let cluster = Cluster::at_first_feature_level(3).await;
+    let cluster = Cluster::at_feature_level(3, FLOOR).await;
     let leader = cluster.leader().await;
     let away = (leader + 1) % 3;
     cluster.nodes[away].shutdown().await;
@@ -71,7 +57,7 @@ async fn upgrade_cannot_finish_while_a_member_is_unreachable() {
         .expect_err("the stopped member's version is unknown");
     assert!(rejected.message().contains(&format!("n{} is not reachable", away + 1)), "{rejected}");
     let status = client.status(pb::StatusRequest {}).await.expect("the node responds").into_inner();
-    assert_eq!(status.feature_level, 1);
+    assert_eq!(status.feature_level, FLOOR);
     cluster.stop().await;
 }
 
@@ -82,9 +68,11 @@ async fn new_cluster_starts_at_the_newest_feature_level() {
     let mut client = ClusterServiceClient::new(cluster.channel(1).await);
     let status = client.status(pb::StatusRequest {}).await.expect("the node responds").into_inner();
     assert_eq!(status.feature_level, NEWEST);
-    let unknown = pb::InitRequest { feature_level: NEWEST + 1, ..cluster.init_request() };
-    let rejected = client.init(unknown).await.expect_err("no release supports that level");
-    assert!(rejected.message().contains("feature_level"), "{rejected}");
+    for feature_level in [FLOOR - 1, NEWEST + 1] {
+        let request = pb::InitRequest { feature_level, ..cluster.init_request() };
+        let rejected = client.init(request).await.expect_err("this release does not serve at that level");
+        assert!(rejected.message().contains("feature_level"), "{rejected}");
+    }
     cluster.stop().await;
 }
 
@@ -126,4 +114,28 @@ async fn submit_during_cluster_creation_never_fails_with_node_behind() {
     };
     tokio::join!(join_all((0..3).map(submit)), cluster.init());
     join_all(cluster.nodes.iter().map(JobTracker::shutdown)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cluster_below_the_floor_raises_its_level_once_no_reachable_voter_is_too_old() {
+    let cluster = Cluster::uninitialised(3).await;
+    let (new, old) = (&cluster.nodes[0], &cluster.nodes[2]);
+    old.raft().set_feature_level_max(FLOOR - 1);
+    // Without `cluster init`, the log stays at the first level, and the first node is elected.
+    let members = cluster.nodes.iter().map(|it| Member { id: it.raft().id(), node: it.node().clone() });
+    new.raft().initialize("old-cluster", members.collect()).await.expect("the nodes are empty");
+    wait::until_async("the old voter to lead", async || old.leadership().borrow().am_leader).await;
+
+    let request = pb::SubmitRequest { jobs: vec![job("t")], idempotency: None };
+    let mut jobs = cluster.jobs(0).await;
+    let refusal = RpcError::from(jobs.submit(request.clone()).await.expect_err("the node does not serve"));
+    assert!(refusal.reason == Reason::NotLeader && refusal.message.contains("feature level"), "{refusal}");
+    let mut client = ClusterServiceClient::new(cluster.channel(0).await);
+    let status = client.status(pb::StatusRequest {}).await.expect("the status is served").into_inner();
+    assert_eq!((status.feature_level, levels(&cluster)), (FIRST, vec![FIRST; 3]));
+
+    old.shutdown().await;
+    wait::until_async("a submit to succeed", async || jobs.submit(request.clone()).await).await;
+    assert_eq!(new.with_state(StateMachine::feature_level), FLOOR);
+    join_all(cluster.nodes[..2].iter().map(JobTracker::shutdown)).await;
 }

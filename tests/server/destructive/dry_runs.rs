@@ -51,13 +51,3 @@ async fn jobs_without_an_unresolved_dead_run_are_not_listed() {
     assert_eq!(predicted(&fixture, "-g trade", 4), [""; 0]);
     fixture.cluster.stop().await;
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_run_that_was_retried_before_the_upgrade_is_not_listed() {
-    let mut fixture = Fixture::on(Cluster::at_first_feature_level(1).await).await;
-    let job = fixture.dead_job("a").await;
-    fixture.freeze().await;
-    assert_eq!(predicted(&fixture, "--queue dead", 1), [format!("{job}/0")]);
-    assert_eq!(predicted(&fixture, "--queue dead", 1), [""; 0]);
-    fixture.cluster.stop().await;
-}

@@ -179,8 +179,8 @@ async fn each_operation_touches_only_the_named_objects_and_is_harmless_when_repe
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bulk_actions_spare_live_jobs_and_retried_runs_before_the_upgrade_is_finished() {
-    let mut fixture = Fixture::on(Cluster::at_first_feature_level(1).await).await;
+async fn bulk_actions_spare_live_jobs_and_retried_runs() {
+    let mut fixture = Fixture::on(Cluster::of(1).await).await;
     let (schedule, once) = (fixture.schedule_with_dead_runs("a").await, fixture.dead_job("b").await);
     fixture.freeze().await;
     let runs = [format!("{schedule}/0"), format!("{once}/0")];
@@ -195,12 +195,7 @@ async fn bulk_actions_spare_live_jobs_and_retried_runs_before_the_upgrade_is_fin
     assert_eq!(act("RETRY", "first").await, json!([2, [], null]), "the first response");
     assert_eq!(act("RETRY", "").await, json!([0, ["ALREADY_RETRIED", "ALREADY_RETRIED"], null]));
     assert_eq!(act("DELETE", "").await, json!([0, ["JOB_IS_LIVE", "JOB_IS_LIVE"], null]));
-    assert_eq!(act("DISMISS", "").await, json!([null, [], "NODE_BEHIND"]));
-    fixture.call("POST /v1/cluster/finish-upgrade", json!({})).await;
-    assert_eq!(act("RETRY", "").await, json!([0, ["ALREADY_RETRIED", "ALREADY_RETRIED"], null]));
     assert_eq!(changed(&before, &fixture.snapshot().await), BTreeSet::new());
-    assert_eq!(fixture.list("/v1/jobs?queue=DEAD", "jobs").await.len(), 3, "the retried runs stay listed");
-    assert_eq!(act("DISMISS", "").await, json!([2, [], null]));
     assert_eq!(fixture.list("/v1/jobs?queue=DEAD", "jobs").await.len(), 1);
     fixture.cluster.stop().await;
 }

@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raftsman::client::{Feedback, JobAction, JobClient, JobUpdate, UpdateResult};
-use raftsman::jobtracker::queue_of;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::job_client_service_client::JobClientServiceClient;
 use raftsman::protocol::pb::node_service_client::NodeServiceClient;
@@ -173,7 +172,7 @@ async fn feedback_is_redelivered_after_a_handler_error_and_then_becomes_a_dead_l
         limits: Limits { feedback_tries_max: 2, ..Limits::default() },
         expected: None,
     });
-    let queue = queue_of(&limits);
+    let queue = limits.admission_queue();
     cluster.nodes[0].command(queue, limits, wait::TIMEOUT).await.expect("limits are set");
     // The handler of "bad" fails until it is repaired.
     let repaired = Arc::new(Mutex::new(false));

@@ -68,15 +68,6 @@ async fn follower_sets_overrides_and_deletes_a_gate() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn gates_cannot_be_set_before_the_upgrade_is_finished() {
-    let cluster = Cluster::at_first_feature_level(1).await;
-    let api = DynamicClient::new(&cluster, 0, "");
-    assert_eq!(reason(&api, "SetGate", orders(json!({}))).await, Some(Reason::NodeBehind));
-    assert!(api.ok("ListGates", json!({})).await["gates"][0].is_null());
-    cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn halted_key_shows_in_reasons_explanations_and_metrics_until_it_is_released() {
     let cluster = Cluster::with(1, long_sessions).await;
     let api = DynamicClient::new(&cluster, 0, "");

@@ -9,7 +9,7 @@ use raftsman::protocol::{Reason, RpcError, pb};
 use raftsman::state_machine::schema::level;
 use serde_json::{Value, json};
 
-use crate::support::auth::cluster_with_auth_at_level;
+use crate::support::auth::cluster_with_auth_and;
 use crate::support::cluster::Cluster;
 use crate::support::dynamic_client::DynamicClient;
 
@@ -134,37 +134,6 @@ async fn applied_jobs_share_a_declared_gate_and_their_export_applies_unchanged()
     }
     let debounced = created[0]["job_id"].as_str().expect("the job has an id");
     update(&api, debounced, "priority", json!({ "priority": 1 })).await.expect("the update is valid");
-    cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_the_new_fields_are_rejected_until_the_upgrade_is_finished() {
-    let (cluster, token) = cluster_with_auth_at_level(1, level::GATES - 1, |_| {}).await;
-    let api = DynamicClient::new(&cluster, 0, &token);
-    let id =
-        api.submit(job("a", json!({ "cron": { "expression": "@daily" }, "labels": { "zone": "a" } }))).await;
-    for (mask, fields) in [
-        ("gate", json!({ "gate": declared(1) })),
-        ("steps", json!({ "steps": [{ "name": "s", "kind": "k", "gate": declared(1) }] })),
-        ("cron", json!({ "cron": { "expression": "@daily", "calendar": "cn" } })),
-        ("spread", json!({ "cron": { "expression": "@daily" }, "spread": "1s" })),
-    ] {
-        let new = job("b", fields.clone());
-        for result in [
-            api.call("SubmitJob", json!({ "job": new })).await,
-            api.call("ApplyJobs", json!({ "job_set": "team", "jobs": [{ "job": new }] })).await,
-            update(&api, &id, mask, fields).await,
-        ] {
-            assert_error(&result.expect_err(mask), Reason::NodeBehind, "finish-upgrade");
-        }
-    }
-    let updated = update(&api, &id, "cron,gate", json!({ "cron": { "expression": "@weekly" } })).await;
-    assert_eq!(updated.expect("no new field is set")["outcome"], "UPDATED");
-    let rolled_back = api.ok("RollbackJob", json!({ "job_id": id, "revision": 1 })).await;
-    assert_eq!(rolled_back["update"]["outcome"], "UPDATED");
-
-    api.ok("FinishUpgrade", json!({})).await;
-    api.submit(job("b", json!({ "gate": declared(1) }))).await;
     cluster.stop().await;
 }
 

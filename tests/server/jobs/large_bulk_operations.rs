@@ -4,7 +4,7 @@ use raftsman::protocol::Reason;
 use raftsman::state_machine::schema::level::{NEWEST, V0_1_3};
 use serde_json::{Value, json};
 
-use crate::support::auth::{cluster_with_auth, cluster_with_auth_at_level};
+use crate::support::auth::{cluster_with_auth, cluster_with_auth_and};
 use crate::support::dynamic_client::{DynamicClient, long_sessions, text};
 
 /// The number of matches after which a page ends.
@@ -57,37 +57,34 @@ async fn pages_reach_the_last_job_that_existed_at_the_first_page() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn large_cancel_has_the_same_response_before_and_after_the_upgrade_and_when_retried() {
-    for level in [V0_1_3 - 1, NEWEST] {
-        let (cluster, admin) = cluster_with_auth_at_level(2, level, long_sessions).await;
-        let admin = DynamicClient::new(&cluster, 1 - cluster.leader().await, &admin);
-        let user = admin.with_new_token(json!({ "name": "ann", "role": "OPERATOR", "kinds": ["own"] })).await;
-        let count = if level == NEWEST { 520 } else { 101 };
-        let (own, foreign) = (submit(&admin, "own", count).await, submit(&admin, "foreign", 1).await);
-        let cron = json!({ "task_id": "c", "node_group": "mail", "kind": "own", "cron": { "expression": "@yearly" } });
-        let schedule = admin.submit(cron).await;
-        admin.ok("Cancel", json!({ "job_id": own[5] })).await;
+async fn large_cancel_has_the_same_response_when_retried() {
+    let (cluster, admin) = cluster_with_auth_and(2, long_sessions).await;
+    let admin = DynamicClient::new(&cluster, 1 - cluster.leader().await, &admin);
+    let user = admin.with_new_token(json!({ "name": "ann", "role": "OPERATOR", "kinds": ["own"] })).await;
+    let count = 520;
+    let (own, foreign) = (submit(&admin, "own", count).await, submit(&admin, "foreign", 1).await);
+    let cron =
+        json!({ "task_id": "c", "node_group": "mail", "kind": "own", "cron": { "expression": "@yearly" } });
+    let schedule = admin.submit(cron).await;
+    admin.ok("Cancel", json!({ "job_id": own[5] })).await;
 
-        let ids = [&own[..], &foreign, &[schedule]].concat();
-        let request = |act: &str| json!({ "act": act, "ids": ids, "reason": "flood", "idempotency": { "request_id": "r" } });
-        let response = user.ok("ActOnJobs", request("CANCEL")).await;
-        assert_eq!(field_of_each(&response["refused"], "id"), [own[5].clone(), foreign[0].clone()]);
-        assert_eq!(field_of_each(&response["refused"], "outcome"), ["ALREADY_FINISHED", "NOT_FOUND"]);
-        assert_eq!(response["done"], count);
-        assert_eq!(user.ok("ActOnJobs", request("CANCEL")).await, response);
-        let reused = user.call("ActOnJobs", request("SUSPEND")).await;
-        assert_eq!(reused.expect_err("the id was used for a cancel").reason, Reason::IdempotencyMismatch);
-        let ready = admin.ok("ListJobs", json!({ "queue": "READY" })).await;
-        assert_eq!(field_of_each(&ready["jobs"], "job_id"), foreign);
+    let ids = [&own[..], &foreign, &[schedule]].concat();
+    let request = |act: &str| json!({ "act": act, "ids": ids, "reason": "flood", "idempotency": { "request_id": "r" } });
+    let response = user.ok("ActOnJobs", request("CANCEL")).await;
+    assert_eq!(field_of_each(&response["refused"], "id"), [own[5].clone(), foreign[0].clone()]);
+    assert_eq!(field_of_each(&response["refused"], "outcome"), ["ALREADY_FINISHED", "NOT_FOUND"]);
+    assert_eq!(response["done"], count);
+    assert_eq!(user.ok("ActOnJobs", request("CANCEL")).await, response);
+    let reused = user.call("ActOnJobs", request("SUSPEND")).await;
+    assert_eq!(reused.expect_err("the id was used for a cancel").reason, Reason::IdempotencyMismatch);
+    let ready = admin.ok("ListJobs", json!({ "queue": "READY" })).await;
+    assert_eq!(field_of_each(&ready["jobs"], "job_id"), foreign);
 
-        let audit = admin.ok("ListAudit", json!({ "by": "ann", "page_size": 1000 })).await;
-        let mut records = audit["records"].as_array().expect("there are records").clone();
-        assert!(records.iter().all(|record| record["what"] == "job cancel" && record["reason"] == "flood"));
-        if level == NEWEST {
-            let summary = records.pop().expect("the summary is the oldest record");
-            assert_eq!(summary["outcome"], format!("a bulk request changed {count} jobs or runs"));
-        }
-        assert_eq!(records.len(), count);
-        cluster.stop().await;
-    }
+    let audit = admin.ok("ListAudit", json!({ "by": "ann", "page_size": 1000 })).await;
+    let mut records = audit["records"].as_array().expect("there are records").clone();
+    assert!(records.iter().all(|record| record["what"] == "job cancel" && record["reason"] == "flood"));
+    let summary = records.pop().expect("the summary is the oldest record");
+    assert_eq!(summary["outcome"], format!("a bulk request changed {count} jobs or runs"));
+    assert_eq!(records.len(), count);
+    cluster.stop().await;
 }

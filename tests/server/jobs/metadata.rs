@@ -9,8 +9,8 @@ use crate::support::cluster::Cluster;
 use crate::support::sdk::client;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn metadata_and_overrides_need_a_finished_upgrade() {
-    let cluster = Cluster::at_first_feature_level(1).await;
+async fn metadata_and_overrides_are_stored() {
+    let cluster = Cluster::of(1).await;
     let client = client(&cluster).await;
     let yearly = || client.submit_raw("report", "{}").cron("@yearly", "UTC");
     let described = || {
@@ -18,20 +18,6 @@ async fn metadata_and_overrides_need_a_finished_upgrade() {
         yearly().description("Invoices").owner("billing").tag("eu").notify(policy)
     };
     let overrides = RunOverrides { payload: Some("[]".into()), ..RunOverrides::default() };
-    let job = yearly().await.expect("a job without metadata is accepted");
-
-    let errors = [
-        described().await.expect_err("the submit is rejected"),
-        client.update(job.id(), JobUpdate::new().owner("ops")).await.expect_err("the update is rejected"),
-        client.trigger_with(job.id(), &overrides).await.expect_err("the trigger is rejected"),
-    ];
-    assert_eq!(errors.map(|error| error.reason()), [Some(Reason::NodeBehind); 3]);
-    // A job that is read and sent back names its empty tags.
-    let sent_back = client.update(job.id(), JobUpdate::new().priority(1).tags(Vec::<String>::new())).await;
-    assert!(matches!(sent_back, Ok(UpdateResult::Updated { .. })), "{sent_back:?}");
-
-    let mut service = ClusterServiceClient::new(cluster.channel(0).await);
-    service.finish_upgrade(pb::FinishUpgradeRequest {}).await.expect("the only JobTracker is upgraded");
     let job = described().await.expect("the job is accepted");
     client.trigger_with(job.id(), &overrides).await.expect("the job is triggered");
     let stored = client.get(job.id()).await.expect("the job exists");

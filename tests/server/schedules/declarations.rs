@@ -6,7 +6,7 @@ use raftsman::state_machine::schema::level;
 use raftsman_test_kit::wait;
 use serde_json::{Value, json};
 
-use super::fixture::{column, job, start, start_at, task};
+use super::fixture::{column, job, start, task};
 use crate::support::auth::cluster_with_auth;
 use crate::support::dynamic_client::DynamicClient;
 
@@ -92,11 +92,8 @@ async fn pruning_spares_job_files_other_sets_and_jobs_outside_the_scope() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn declaring_needs_the_feature_level_and_a_valid_request() {
-    let (cluster, api) = start_at(level::SCHEDULE_SETS - 1).await;
-    let error = api.call("DeclareSchedules", json!({ "job_set": "shop" })).await.unwrap_err();
-    assert_eq!(error.reason, Reason::NodeBehind);
-    api.ok("FinishUpgrade", json!({})).await;
+async fn declaring_needs_a_valid_request() {
+    let (cluster, api) = start().await;
     assert_eq!(api.ok("DeclareSchedules", json!({ "job_set": "shop" })).await["renew_after"], "30s");
     for (field, value) in [
         ("job_set", json!("")),

@@ -3,17 +3,13 @@
 use raftsman::state_machine::schema::level;
 use serde_json::{Value, json};
 
-use crate::support::auth::cluster_with_auth_at_level;
+use crate::support::auth::cluster_with_auth_and;
 use crate::support::cluster::Cluster;
 use crate::support::dynamic_client::{DynamicClient, long_sessions};
 
 /// A cluster of one node, and a client with an admin token.
 pub(crate) async fn start() -> (Cluster, DynamicClient) {
-    start_at(level::NEWEST).await
-}
-
-pub(crate) async fn start_at(level: u32) -> (Cluster, DynamicClient) {
-    let (cluster, admin) = cluster_with_auth_at_level(1, level, long_sessions).await;
+    let (cluster, admin) = cluster_with_auth_and(1, long_sessions).await;
     let api = DynamicClient::new(&cluster, 0, &admin);
     (cluster, api)
 }

@@ -4,8 +4,8 @@ use raftsman::protocol::Reason;
 use raftsman::state_machine::schema::level;
 use serde_json::{Value, json};
 
-use super::fixture::{column, job, start, start_at, task};
-use crate::support::auth::cluster_with_auth_at_level;
+use super::fixture::{column, job, start, task};
+use crate::support::auth::cluster_with_auth_and;
 use crate::support::child_process::run_cli;
 use crate::support::dynamic_client::{DynamicClient, long_sessions};
 
@@ -35,7 +35,7 @@ async fn members(api: &DynamicClient, set: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn applying_twice_changes_nothing_and_a_retry_gets_the_first_response() {
-    let (cluster, admin) = cluster_with_auth_at_level(3, level::NEWEST, long_sessions).await;
+    let (cluster, admin) = cluster_with_auth_and(3, long_sessions).await;
     let api = DynamicClient::new(&cluster, (cluster.leader().await + 1) % 3, &admin);
     let jobs = [job("a", json!({})), job("b", json!({}))];
     let preview = api.ok("ApplyJobs", dry_run(request("team", &jobs))).await;
@@ -201,87 +201,6 @@ async fn an_ended_job_is_created_again_only_if_its_definition_changes() {
     assert_eq!(column(&listed["members"], "/active"), json!([false]));
     let changed = [job("a", json!({ "payload": "new" }))];
     assert_eq!(outcomes(&apply(&api, "team", &changed).await), json!(["CREATED"]));
-    cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn jobs_that_call_a_url_wait_for_their_level_without_failing_their_batch() {
-    let (cluster, api) = start_at(level::URL_JOBS - 1).await;
-    let call = json!({ "kind": "raftsman.http", "payload": { "url": "http://127.0.0.1/" } });
-    let steps = json!({ "steps": [{ "name": "s", "kind": call["kind"], "payload": call["payload"] }] });
-    let jobs = [job("a", json!({})), job("b", call.clone()), job("c", steps)];
-    let results = api.ok("Submit", json!({ "jobs": jobs })).await["results"].clone();
-    let is_rejected = |at: usize| results[at]["refusal"].to_string().contains("finish-upgrade");
-    assert_eq!([0, 1, 2].map(is_rejected), [false, true, true], "{results}");
-    let writes = [
-        ("ApplyJobs", request("team", &jobs[1..2])),
-        ("ApplyJobs", request("team", &jobs[2..])),
-        ("Update", json!({ "task": task("a"), "job": call, "update_mask": "kind,payload" })),
-    ];
-    for (name, request) in writes.clone() {
-        assert_eq!(api.call(name, request).await.expect_err(name).reason, Reason::NodeBehind, "{name}");
-    }
-    api.ok("FinishUpgrade", json!({})).await;
-    for (name, request) in writes {
-        api.ok(name, request).await;
-    }
-    cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn requests_with_expectations_wait_for_their_level() {
-    let (cluster, api) = start_at(level::URL_JOBS).await;
-    let payload = json!({ "url": "http://127.0.0.1/", "expect_body": "ok" });
-    let call = json!({ "kind": "raftsman.http", "payload": payload });
-    let steps = json!({ "steps": [{ "name": "s", "kind": call["kind"], "payload": payload }] });
-    let plain = json!({ "kind": call["kind"], "payload": { "url": payload["url"] } });
-    let jobs =
-        [job("a", plain), job("other", json!({ "payload": payload })), job("b", call), job("c", steps)];
-    let results = api.ok("Submit", json!({ "jobs": jobs })).await["results"].clone();
-    let is_rejected = |at: usize| results[at]["refusal"].to_string().contains("finish-upgrade");
-    assert_eq!([0, 1, 2, 3].map(is_rejected), [false, false, true, true], "{results}");
-    let update =
-        |name: &str| json!({ "task": task(name), "job": { "payload": payload }, "update_mask": "payload" });
-    api.ok("Update", update("other")).await;
-    let writes = [
-        ("ApplyJobs", request("team", &jobs[2..3])),
-        ("ApplyJobs", request("team", &jobs[3..])),
-        ("Trigger", json!({ "task": task("a"), "overrides": { "payload": payload } })),
-        ("Update", update("a")),
-    ];
-    for (name, request) in writes.clone() {
-        assert_eq!(api.call(name, request).await.expect_err(name).reason, Reason::NodeBehind, "{name}");
-    }
-    api.ok("FinishUpgrade", json!({})).await;
-    for (name, request) in writes {
-        api.ok(name, request).await;
-    }
-    cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn below_level_8_reads_work_and_new_writes_name_the_upgrade() {
-    let (cluster, api) = start_at(level::JOB_SETS - 1).await;
-    let jobs = [job("a", json!({}))];
-    api.submit(jobs[0].clone()).await;
-    for (call, request) in [
-        ("ApplyJobs", request("team", &jobs)),
-        ("PruneJobs", json!({ "job_set": "team", "tasks": [task("a")] })),
-        ("RollbackJob", json!({ "task": task("a"), "revision": 1 })),
-        ("Trigger", json!({ "task": task("a"), "overrides": { "params": { "day": "monday" } } })),
-        ("SubmitJob", json!({ "job": job("b", json!({ "owner": "ann" })) })),
-    ] {
-        let error = api.call(call, request).await.expect_err(call);
-        assert_eq!(error.reason, Reason::NodeBehind, "{call}: {error}");
-    }
-    assert_eq!(outcomes(&api.ok("ApplyJobs", dry_run(request("team", &jobs))).await), json!(["UNCHANGED"]));
-    let revisions = api.ok("ListRevisions", json!({ "task": task("a") })).await;
-    assert_eq!(column(&revisions["revisions"], "/revision"), json!([1]));
-    assert_eq!(column(&api.ok("ListSchedules", json!({})).await["schedules"], "/health"), json!(["HEALTHY"]));
-    assert_eq!(
-        api.ok("Trigger", json!({ "task": task("a"), "overrides": {} })).await["outcome"],
-        "TRIGGERED"
-    );
     cluster.stop().await;
 }
 

@@ -14,15 +14,6 @@ pub(crate) async fn cluster_with_auth(count: usize) -> (Cluster, String) {
 }
 
 pub(crate) async fn cluster_with_auth_and(count: usize, set: impl Fn(&mut NodeOptions)) -> (Cluster, String) {
-    cluster_with_auth_at_level(count, 0, set).await
-}
-
-/// Starts a cluster that requires tokens at a feature level. Level 0 selects the newest.
-pub(crate) async fn cluster_with_auth_at_level(
-    count: usize,
-    feature_level: u32,
-    set: impl Fn(&mut NodeOptions),
-) -> (Cluster, String) {
     let tune = |_, mut options: NodeOptions| {
         options.tokens = true;
         set(&mut options);
@@ -32,7 +23,7 @@ pub(crate) async fn cluster_with_auth_at_level(
     // Only the founding node accepts the request, and the test does not know which node that is.
     for node in 0..count {
         let mut client = pb::cluster_service_client::ClusterServiceClient::new(cluster.channel(node).await);
-        if let Ok(created) = client.init(pb::InitRequest { feature_level, ..cluster.init_request() }).await {
+        if let Ok(created) = client.init(cluster.init_request()).await {
             return (cluster, created.into_inner().token);
         }
     }

@@ -31,11 +31,6 @@ impl Cluster {
         cluster
     }
 
-    /// Starts a cluster at feature level 1, which JobTrackers of the first release can join.
-    pub(crate) async fn at_first_feature_level(count: usize) -> Cluster {
-        Cluster::at_feature_level(count, 1).await
-    }
-
     pub(crate) async fn at_feature_level(count: usize, feature_level: u32) -> Cluster {
         let cluster = Cluster::uninitialised(count).await;
         let request = pb::InitRequest { feature_level, ..cluster.init_request() };

@@ -50,29 +50,6 @@ async fn next_leader_lifts_the_pauses_whose_leader_has_stopped() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ends_are_rejected_below_their_feature_level() {
-    let cluster = Cluster::at_feature_level(1, V0_1_3 - 1).await;
-    cluster.leader().await;
-    let (mut nodes, mut jobs) = (NodeServiceClient::new(cluster.channel(0).await), cluster.jobs(0).await);
-    let id = submit(&cluster, 0, job("payout")).await;
-    let own = pb::PauseGroupRequest { node_group: "trade".into(), end: after(60), ..Default::default() };
-    let errors = [
-        nodes.pause_group(own).await.err(),
-        nodes.pause_all_groups(pb::PauseAllGroupsRequest::default()).await.err(),
-        jobs.suspend(suspend(&id, after(60))).await.err(),
-    ];
-    assert_eq!(
-        errors.map(|error| error.map(|error| RpcError::from(error).reason)),
-        [Some(Reason::NodeBehind); 3]
-    );
-    jobs.suspend(suspend(&id, None)).await.expect("an author alone needs no feature level");
-    let listed =
-        nodes.list_pauses(pb::ListPausesRequest::default()).await.expect("the node responds").into_inner();
-    assert_eq!((listed.jobs.len(), listed.groups.len(), listed.feature_level), (1, 0, V0_1_3 - 1));
-    cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metrics_name_each_pause_until_it_is_lifted() {
     let cluster = Cluster::of(1).await;
     cluster.leader().await;

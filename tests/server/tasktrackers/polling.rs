@@ -225,17 +225,6 @@ async fn low_disk_drops_the_lines_of_a_result_but_not_the_result() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn results_may_have_lines_only_when_every_jobtracker_knows_them() {
-    for (level, bytes_max) in [(17, 0), (18, 16_384)] {
-        let cluster = Cluster::at_feature_level(1, level).await;
-        submit(&cluster, 0, "t1").await;
-        let limits = Poller::of(&cluster, "w1", 7).await.poll().await.limits;
-        assert_eq!(limits.expect("a response has limits").result_lines_bytes_max, bytes_max);
-        cluster.stop().await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn next_leader_keeps_the_executions_that_polls_name() {
     let cluster = Cluster::of(3).await;
     let mut poller = Poller::of(&cluster, "w1", 7).await;
@@ -428,20 +417,6 @@ async fn session_outlasts_missed_heartbeats_during_a_large_response() {
     tokio::time::sleep(Duration::from_secs(4)).await;
     let heartbeat = pb::PollRequest { heartbeat_only: true, ..poller.request.clone() };
     poller.clients[0].poll(heartbeat).await.expect("the session is still open");
-    cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn heartbeat_is_not_forwarded_to_a_leader_that_may_be_older() {
-    let cluster = Cluster::at_first_feature_level(3).await;
-    let poller = Poller::of(&cluster, "w1", 7).await;
-    let heartbeat = pb::PollRequest { heartbeat_only: true, ..poller.request.clone() };
-    wait::until_async("a follower to reject the heartbeat", async || {
-        let mut follower = poller.clients[(cluster.leader().await + 1) % 3].clone();
-        let rejected = follower.poll(heartbeat.clone()).await.expect_err("there is no session");
-        RpcError::from(rejected).reason == Reason::NodeBehind
-    })
-    .await;
     cluster.stop().await;
 }
 

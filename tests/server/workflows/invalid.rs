@@ -4,7 +4,7 @@ use raftsman::protocol::Reason;
 use raftsman::state_machine::schema::level;
 use serde_json::{Value, json};
 
-use crate::support::auth::{cluster_with_auth, cluster_with_auth_at_level};
+use crate::support::auth::{cluster_with_auth, cluster_with_auth_and};
 use crate::support::dynamic_client::DynamicClient;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -38,19 +38,6 @@ async fn invalid_graphs_and_steps_outside_the_scope_create_nothing() {
     assert_eq!(job_count(&admin).await, 0);
 
     user.submit(workflow(json!([step("a")]))).await;
-    assert!(job_count(&admin).await > 0);
-    cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn workflow_is_rejected_until_the_upgrade_is_finished() {
-    let (cluster, token) = cluster_with_auth_at_level(1, level::WORKFLOWS - 1, |_| {}).await;
-    let admin = DynamicClient::new(&cluster, 0, &token);
-    assert_rejected(&admin, json!([step("a")]), Reason::NodeBehind, "finish-upgrade").await;
-    assert_eq!(job_count(&admin).await, 0);
-
-    admin.ok("FinishUpgrade", json!({})).await;
-    admin.submit(workflow(json!([step("a")]))).await;
     assert!(job_count(&admin).await > 0);
     cluster.stop().await;
 }

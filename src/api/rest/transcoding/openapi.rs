@@ -18,18 +18,11 @@ const JOB_ID: &str = "^[0-9]+\\.[0-9]+$";
 /// These parameters are mutually exclusive.
 const EXCLUSIVE_PARAMETERS: [&str; 2] = ["filter.job_id", "filter.run_id"];
 
-/// A route that has a new path. The old path is deprecated and keeps its operation id, because generated
-/// clients name their methods after it.
-struct RenamedRoute {
-    old_path: &'static str,
-    path: &'static str,
-    operation_id: &'static str,
-}
-
-const RENAMED_ROUTES: [RenamedRoute; 2] = [
-    RenamedRoute { old_path: "/v1/hear", path: "/v1/poll-feedback", operation_id: "PollFeedback" },
-    RenamedRoute { old_path: "/v1/jobs/act", path: "/v1/jobs/bulk", operation_id: "BulkJobAction" },
-];
+/// The operation ids that are not named after their calls.
+const OPERATION_IDS: [(&str, &str); 2] =
+    [("/v1/poll-feedback", "PollFeedback"), ("/v1/jobs/bulk", "BulkJobAction")];
+/// The SDKs of release 0.1.3 call this route instead of `/v1/poll-feedback`.
+const UNLISTED_ROUTE: &str = "/v1/hear";
 
 /// Returns the leading comment of an element of a proto file.
 fn comment(file: &FileDescriptor, path: &[i32]) -> String {
@@ -50,15 +43,14 @@ fn document() -> Value {
     let mut types = Schemas::default();
     for rule in &RULES.0 {
         let (path, in_path) = template(rule);
-        let renamed = RENAMED_ROUTES.iter().find(|route| route.path == path);
-        let id = renamed.map_or_else(|| operation_id(rule), |route| route.operation_id.to_owned());
+        if path == UNLISTED_ROUTE {
+            continue;
+        }
+        let own_id = OPERATION_IDS.iter().find(|(route, _)| *route == path);
+        let id = own_id.map_or_else(|| operation_id(rule), |(_, id)| (*id).to_owned());
         assert!(named.insert(id.clone()), "duplicate operation id {id}");
         let method = rule.method.as_str().to_lowercase();
-        let mut described = operation(rule, &id, &in_path, &mut types);
-        if let Some(route) = RENAMED_ROUTES.iter().find(|route| route.old_path == path) {
-            described["deprecated"] = true.into();
-            described["summary"] = format!("Deprecated: use `{}`", route.path).into();
-        }
+        let described = operation(rule, &id, &in_path, &mut types);
         paths.entry(path).or_default().insert(method, described);
     }
     let tags =

@@ -1,6 +1,6 @@
 //! Delays calls that arrive while the cluster is being created, until it has its initial feature level.
 //!
-//! The founder knows when it has finished. Any other member that is still at the first level asks the founder
+//! The founder knows when it has finished. Any other member that is below the newest level asks the founder
 //! once for its status, and the founder delays that call like any other.
 
 use std::time::Duration;
@@ -31,7 +31,8 @@ pub(super) async fn wait(tracker: &JobTracker) {
     };
     let Some(cluster) = cluster else { return };
     let follow = || async {
-        if !creation.precedes_start && cluster != cluster_id_for(tracker.raft().id()) {
+        let may_rise = tracker.with_state(StateMachine::feature_level) < level::NEWEST;
+        if may_rise && !creation.precedes_start && cluster != cluster_id_for(tracker.raft().id()) {
             let _timed_out = timeout(FOUNDER_TIMEOUT, reach_initial_level(tracker, &cluster)).await;
         }
     };
@@ -39,26 +40,23 @@ pub(super) async fn wait(tracker: &JobTracker) {
 }
 
 async fn reach_initial_level(tracker: &JobTracker, cluster: &str) {
-    let is_first = || tracker.with_state(StateMachine::feature_level) <= level::FIRST;
-    // A cluster with authentication never starts at the first level.
-    if is_first() && (tracker.requires_authentication() || is_founder_raised(tracker, cluster).await) {
-        while is_first() {
-            sleep(POLL_INTERVAL).await;
-        }
+    // With authentication, the founder reports nothing without a token, and it creates the first one after it has set the level.
+    let initial =
+        if tracker.requires_authentication() { None } else { founder_level(tracker, cluster).await };
+    while tracker.with_state(StateMachine::feature_level) < initial.unwrap_or(level::FLOOR) {
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Whether the founder is reachable and reports a level above the first.
-async fn is_founder_raised(tracker: &JobTracker, cluster: &str) -> bool {
+/// Returns the level of the founder, if it is a reachable voter.
+async fn founder_level(tracker: &JobTracker, cluster: &str) -> Option<u32> {
     // A node learns the cluster id from the first vote, and the members only from the first log entry.
     while tracker.raft().metrics().voters.is_empty() {
         sleep(POLL_INTERVAL).await;
     }
     let voters = tracker.raft().metrics().voters;
-    let Some(founder) = voters.into_iter().find(|member| cluster_id_for(member.id) == cluster) else {
-        return false;
-    };
-    let Ok(channel) = peer_calls::connect(tracker, &founder.node.client_addr).await else { return false };
-    let status = ClusterServiceClient::new(channel).status(pb::StatusRequest {}).await;
-    status.is_ok_and(|status| status.get_ref().feature_level > level::FIRST)
+    let founder = voters.into_iter().find(|member| cluster_id_for(member.id) == cluster)?;
+    let channel = peer_calls::connect(tracker, &founder.node.client_addr).await.ok()?;
+    let status = ClusterServiceClient::new(channel).status(pb::StatusRequest {}).await.ok()?;
+    Some(status.get_ref().feature_level)
 }

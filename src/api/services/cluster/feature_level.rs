@@ -1,10 +1,10 @@
 //! Raises the cluster's feature level once every member supports the new one: at cluster creation, and at the
-//! end of a rolling upgrade.
+//! end of a rolling upgrade. It also holds back calls while the level is too low to serve them.
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use raftsman_jobtracker::{JobTracker, queue_of};
+use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::{Reason, RpcError, pb};
 use raftsman_raft::{HandshakeInfo, Member, PeerStatus};
 use raftsman_state_machine::Command;
@@ -24,6 +24,37 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// How long the members may take to apply a new level before the call returns without them.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// How long a call waits for the floor. A healthy cluster elects a leader and raises its level within this time.
+const FLOOR_TIMEOUT: Duration = Duration::from_secs(3);
+/// The calls that show an operator the state of the cluster, or lead a client to its leader.
+const CALLS_BELOW_FLOOR: [&str; 3] =
+    ["/raftsman.v1.ClusterService/Status", "/raftsman.v1.LeadershipService/", "/grpc."];
+
+/// Delays a call while this node is below the lowest level at which it serves, and then sends the caller to another node.
+pub(super) async fn wait_for_floor(tracker: &JobTracker, call: &str) -> Result<(), Status> {
+    let raft = tracker.raft();
+    // A node without a cluster or without its data has errors of its own.
+    if tracker.has_reached_level_floor()
+        || raft.identity().cluster().is_none()
+        || raft.is_removed()
+        || raft.awaits_repair().is_some()
+        || CALLS_BELOW_FLOOR.iter().any(|prefix| call.starts_with(prefix))
+    {
+        return Ok(());
+    }
+    let mut applied = tracker.applied();
+    let reached = async { while !tracker.has_reached_level_floor() && applied.changed().await.is_ok() {} };
+    let _timed_out = timeout(FLOOR_TIMEOUT, reached).await;
+    if tracker.has_reached_level_floor() {
+        return Ok(());
+    }
+    let text = format!(
+        "this JobTracker serves no clients until its cluster has reached feature level {}; check in `raftsman cluster \
+         status` that a majority is running and that all JobTrackers are upgraded",
+        level::FLOOR
+    );
+    Err(RpcError::not_applied(Reason::NotLeader, text).retry_after(RETRY_INTERVAL).into())
+}
 
 /// Handles `cluster finish-upgrade`: raises the level as far as possible and records it in the audit log.
 pub(crate) async fn finish(tracker: &JobTracker) -> Result<pb::FinishUpgradeResponse, Status> {
@@ -33,28 +64,21 @@ pub(crate) async fn finish(tracker: &JobTracker) -> Result<pb::FinishUpgradeResp
     }
     let to = highest_supported(tracker, current).await?;
     let raised = propose_command(tracker, Command::RaiseLevel(RaiseLevel { to })).await?;
-    raftsman_log::info!(
-        from = current,
-        to,
-        "raised the feature level; older releases are rejected from now on"
-    );
+    raftsman_log::info!(from = current, to, "raised the feature level");
     tracker.record_audit_event(NoteKind::UpgradeFinished, "", format!("feature level {to}")).await;
     wait_for_members(tracker, raised.index).await;
     Ok(pb::FinishUpgradeResponse { feature_level: to, already: false })
 }
 
-/// Raises a new cluster to level `to`, which all members must support. No older release has run on the
-/// cluster, so no downgrade has to remain possible.
+/// Raises a new cluster to level `to`, which all members must support. The leader may have raised it to the floor
+/// already.
 pub(super) async fn set_initial(tracker: &JobTracker, to: u32) -> Result<(), Status> {
-    if to <= level::FIRST {
-        return Ok(());
-    }
     let deadline = Instant::now() + INITIAL_LEVEL_TIMEOUT;
     let index = loop {
         // The command is idempotent, so it is also repeated after an unknown outcome.
         let command = Command::RaiseLevel(RaiseLevel { to });
         let left = deadline.saturating_duration_since(Instant::now());
-        match tracker.command(queue_of(&command), command, left).await {
+        match tracker.command(command.admission_queue(), command, left).await {
             Ok(raised) => break raised.index,
             Err(_) if Instant::now() < deadline => sleep(RETRY_INTERVAL).await,
             Err(error) => {
@@ -68,11 +92,7 @@ pub(super) async fn set_initial(tracker: &JobTracker, to: u32) -> Result<(), Sta
             }
         }
     };
-    raftsman_log::info!(
-        from = level::FIRST,
-        to,
-        "raised the feature level; older releases are rejected from now on"
-    );
+    raftsman_log::info!(to, "raised the feature level");
     wait_for_members(tracker, index).await;
     Ok(())
 }

@@ -47,7 +47,7 @@ enum InitError {
 }
 
 /// Rejects a caller that may not initialise the cluster, before the request body is read. Other calls pass,
-/// but wait while the cluster is being created.
+/// but wait while the cluster is being created or raises its feature level.
 pub(crate) async fn guard<F: Future<Output = Response>>(
     tracker: &JobTracker,
     request: axum::extract::Request,
@@ -55,6 +55,9 @@ pub(crate) async fn guard<F: Future<Output = Response>>(
 ) -> Response {
     if request.uri().path() != "/raftsman.v1.ClusterService/Init" {
         creation_wait::wait(tracker).await;
+        if let Err(status) = feature_level::wait_for_floor(tracker, request.uri().path()).await {
+            return status.into_http();
+        }
     } else if let Err(status) = check_caller(tracker, request.extensions()) {
         return status.into_http();
     }
@@ -69,7 +72,7 @@ pub async fn init(
 ) -> Result<pb::InitResponse, Status> {
     let is_forwarded = peer_calls::is_forwarded(&request);
     let mut wanted = request.into_inner();
-    check_level(tracker, wanted.feature_level)?;
+    check_level(wanted.feature_level)?;
     if wanted.addresses.is_empty() {
         wanted.addresses.clone_from(&tracker.options().join);
     }
@@ -108,8 +111,8 @@ fn check_caller(tracker: &JobTracker, request: &Extensions) -> Result<(), Status
 }
 
 /// Validates the requested initial feature level. 0 selects the newest level.
-fn check_level(tracker: &JobTracker, wanted: u32) -> Result<(), Status> {
-    let lowest = if tracker.requires_authentication() { level::TOKENS } else { level::FIRST };
+fn check_level(wanted: u32) -> Result<(), Status> {
+    let lowest = level::FLOOR;
     if wanted == 0 || (lowest..=level::NEWEST).contains(&wanted) {
         return Ok(());
     }
@@ -153,6 +156,9 @@ async fn try_init(
         InitError::Transient(RpcError::not_applied(Reason::NodeNotFound, text).into())
     })?;
     let rejected = |text| InitError::Permanent(RpcError::not_applied(Reason::InvalidArgument, text).into());
+    if let Some(old) = found.iter().find(|one| one.feature_level_max < level::FLOOR) {
+        return Err(rejected(format!("{} runs {}, which is too old; upgrade it", old.member, old.version)));
+    }
     let founder = founder(&found).map_err(rejected)?.clone();
     if founder.id == tracker.raft().id() {
         let to = initial_level(&found, wanted.feature_level);
@@ -354,7 +360,7 @@ mod tests {
 
     #[test]
     fn initial_level_is_limited_by_the_request_and_by_the_oldest_member() {
-        let mixed = [node(3, None), HandshakeInfo { feature_level_max: 5, ..node(5, None) }];
+        let mixed = [node(3, None), HandshakeInfo { feature_level_max: level::FLOOR, ..node(5, None) }];
         assert_eq!(initial_level(&mixed[..1], 0), level::NEWEST);
         assert_eq!(initial_level(&mixed, 0), 5);
         assert_eq!(initial_level(&mixed, 2), 2);

@@ -9,7 +9,7 @@ use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::{Command, Reply, StateMachine};
 use tonic::Status;
 
-use crate::common::handler_support::{commit_info, read, rejection_status, require_level};
+use crate::common::handler_support::{commit_info, read, rejection_status};
 use crate::common::idempotency::IdempotencyKey;
 
 /// The maximum number of attempts when concurrent changes to the limits cause conflicts.
@@ -37,7 +37,6 @@ pub(crate) async fn set(
         let query = |machine: &StateMachine| Ok(machine.tables().meta().limits);
         let (old, _) = read(tracker, pb::Consistency::Linearizable.into(), query).await?;
         let limits = apply_changes(old, &request.changes).map_err(invalid_changes)?;
-        require_level(tracker, limits.level(), "this limit")?;
         let set = Command::SetLimits(SetLimits { limits, expected: Some(Box::new(old)) });
         let done = key.step(attempts - 1).propose(tracker, set).await?;
         match &done.reply {

@@ -6,9 +6,8 @@ use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::pb;
 use raftsman_state_machine::query::failures::FailureState;
 use raftsman_state_machine::schema::command::{JobRef, RequestKey, RetryTarget};
-use raftsman_state_machine::schema::level::{self, Rule};
 use raftsman_state_machine::schema::reply::Rejection;
-use raftsman_state_machine::{BaseError, Command, JobState, Reply, Resolution, Rows, RunState, StateMachine};
+use raftsman_state_machine::{BaseError, Command, JobState, Reply, Rows, RunState, StateMachine};
 use tonic::Status;
 
 use super::operations;
@@ -20,7 +19,7 @@ pub(crate) type Skipped = Option<&'static str>;
 
 const ALREADY_RETRIED: Skipped = Some("ALREADY_RETRIED");
 const ALREADY_DISMISSED: Skipped = Some("ALREADY_DISMISSED");
-/// Is reported as `ALREADY_RETRIED` with its own message, because released clients take any new outcome for a failure.
+/// Is reported as `ALREADY_RETRIED` with its own message, because the job's failure is closed.
 pub(crate) const CORRECTED: &str = "CORRECTED";
 /// Is reported as a failed precondition, because the failure stays open until a person decides.
 pub(crate) const BACKFILLED: &str = "BACKFILLED";
@@ -33,24 +32,15 @@ pub(crate) async fn retry(tracker: &dyn Backend, request: pb::RetryRequest) -> R
         RetryTarget::LastDead(JobRef::Id(job)) => (job, None),
         RetryTarget::LastDead(JobRef::Key(..)) => unreachable!("a bulk action names jobs by their ids"),
     };
-    let feature_level = tracker.with_state(StateMachine::feature_level);
     let skip_if_replaced =
         |rows: &Rows<'_>| Ok(skip_if_corrected(rows, job, run)?.or(skip_if_backfilled(rows, job, run)?));
     // Most runs pass, which a local read shows without a round trip to the followers.
-    if Rule::BulkRetriesOmitCorrectedJobs.applies_at(feature_level)
-        && !matches!(tracker.with_state(|machine| skip_if_replaced(machine.tables())), Ok(None))
+    if !matches!(tracker.with_state(|machine| skip_if_replaced(machine.tables())), Ok(None))
         && let Some(outcome) = check(tracker, job, &retry.request, skip_if_replaced).await?
     {
         return Ok(Some(outcome));
     }
-    if feature_level < level::EXTENSIONS {
-        // The state machine cannot check yet, so two concurrent bulk retries may both pass.
-        if let Some(outcome) =
-            check(tracker, job, &retry.request, |rows| skip_if_resolved(rows, job, run)).await?
-        {
-            return Ok(Some(outcome));
-        }
-    } else if let Some(run) = run {
+    if let Some(run) = run {
         retry.target = RetryTarget::Unresolved(run);
     }
     let done = propose_command(tracker, Command::Retry(retry)).await?;
@@ -94,16 +84,6 @@ fn skip_if_awaiting_approval(rows: &Rows<'_>, job: JobId) -> Result<Skipped, Bas
     let Some(link) = active.extension.child.as_deref() else { return Ok(None) };
     let Some((steps, position)) = rows.step_of_child(link)? else { return Ok(None) };
     Ok(steps.definition.steps[position].approval.then_some("AWAITING_APPROVAL"))
-}
-
-/// Checks whether the named run, or by default the job's last dead run, was already retried or dismissed.
-fn skip_if_resolved(rows: &Rows<'_>, job: JobId, run: Option<RunId>) -> Result<Skipped, BaseError> {
-    let run = if run.is_some() { run } else { rows.last_dead_run(job)? };
-    Ok(match run.map(|run| rows.resolution(run)).transpose()?.flatten() {
-        Some(Resolution::Retried) => ALREADY_RETRIED,
-        Some(Resolution::Dismissed) => ALREADY_DISMISSED,
-        None => None,
-    })
 }
 
 /// Checks whether a job file has replaced the one-shot job, which closes its failure. A job that a program submits with the same

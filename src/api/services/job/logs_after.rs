@@ -4,12 +4,11 @@ use raftsman_domain::FieldError;
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{Reason, RpcError, pb};
 use raftsman_state_machine::query::listing::new_lines::LineCursor;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::{LogScope, Rows};
 use tonic::Status;
 
 use super::logs::{entry_of, not_found, parse_target};
-use crate::common::handler_support::{invalid_argument, read_rows, require_level};
+use crate::common::handler_support::{invalid_argument, read_rows};
 use crate::common::pagination::FilterFingerprint;
 
 /// The value of `after` that begins at the first entry.
@@ -25,7 +24,6 @@ pub(super) async fn page(
         let problem = "cannot be combined with page_token or include_children; remove those, and pass `cursor` to continue";
         return Err(invalid_argument(vec![FieldError::new("after", problem)]));
     }
-    require_level(tracker, level::V0_1_3, "reading a log after a cursor")?;
     let selection = pb::GetLogsRequest {
         target: request.target.clone(),
         level_min: request.level_min,

@@ -10,7 +10,6 @@ use raftsman_protocol::{parse_id, pb, timestamp};
 use raftsman_state_machine::schema::command::{
     Cancel, Dismiss, JobOperation, JobRef, Retry, RetryTarget, RunRef, Terminate, TriggerWith,
 };
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::pause::SuspendWith;
 use raftsman_state_machine::schema::reply::{CancelReply, OperationReply, Rejection};
 use raftsman_state_machine::schema::row::Recurrence;
@@ -25,7 +24,7 @@ use crate::auth::author::author;
 use crate::common::backend::Backend;
 use crate::common::handler_support::{
     commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_after_entry,
-    rejection_status, request_key, require_level,
+    rejection_status, request_key,
 };
 use crate::common::planning::{Planning, plan_field};
 use crate::services::{dispatch_controls, pauses};
@@ -69,12 +68,8 @@ pub(crate) async fn terminate(
     let reason = parse_reason(&request.reason)?;
     let key = request_key(request.idempotency.take(), "terminate", &request)?;
     let arguments = Terminate { request: key, run, reason };
-    let command = if request.cleanup {
-        require_level(tracker, level::COMPOSITION, "terminating a workflow with its cleanup steps")?;
-        Command::StopWorkflow(arguments)
-    } else {
-        Command::Terminate(arguments)
-    };
+    let command =
+        if request.cleanup { Command::StopWorkflow(arguments) } else { Command::Terminate(arguments) };
     let done = propose_command(tracker, command).await?;
     let (outcome, execution) = match &done.reply {
         Reply::Terminating(execution) => {
@@ -82,8 +77,7 @@ pub(crate) async fn terminate(
             let has_steps = |machine: &StateMachine| {
                 Ok(machine.tables().run(run)?.is_some_and(|run| run.workflow().is_some()))
             };
-            let is_workflow =
-                supports_workflows(tracker) && read_after_entry(tracker, done.index, has_steps).await?;
+            let is_workflow = read_after_entry(tracker, done.index, has_steps).await?;
             (pb::TerminateOutcome::Requested, if is_workflow { 0 } else { execution.as_u64() })
         }
         Reply::Rejected(Rejection::UnknownRun(_)) => (pb::TerminateOutcome::NotFound, 0),
@@ -95,10 +89,6 @@ pub(crate) async fn terminate(
         _ => return Err(reply_error(&done)),
     };
     Ok(pb::TerminateResponse { outcome: outcome.into(), execution, committed: commit_info(&done) })
-}
-
-fn supports_workflows(tracker: &dyn Backend) -> bool {
-    tracker.with_state(StateMachine::feature_level) >= level::WORKFLOWS
 }
 
 fn is_ended(machine: &StateMachine, run: RunId) -> Result<bool, BaseError> {
@@ -117,16 +107,10 @@ pub(crate) async fn retry(
         let problem = "repeats all steps, so it cannot be combined with steps to rerun or skip";
         return Err(invalid_argument(vec![FieldError::new("from_start", problem)]));
     }
-    if from_start {
-        require_level(tracker, level::CHECKPOINTS, "a retry from the start")?;
-    }
     let precondition = Precondition::parse(request.if_safe, &request.planned_run_id)?;
     let include_failed = request.include_failed;
     let mut retry = retry_command(request)?;
-    if names_steps {
-        require_level(tracker, level::WORKFLOWS, "rerunning or skipping steps")?;
-    }
-    let mut choice = None;
+    let choice;
     if include_failed
         && let RetryTarget::LastDead(job) = &retry.target
         && let Some((run, warning)) = workflow_retry::resolve_failed(tracker, job).await?
@@ -134,7 +118,7 @@ pub(crate) async fn retry(
         && !names_steps
     {
         (retry.target, choice) = (RetryTarget::Unresolved(run), warning);
-    } else if supports_workflows(tracker) {
+    } else {
         (retry.target, choice) = workflow_retry::resolve_target(tracker, retry.target, names_steps).await?;
     }
     let command = if names_steps {
@@ -226,7 +210,6 @@ pub(crate) async fn dismiss(
     };
     let (mut run, reason) = (parse_run_ref(&request.run_id, id, task)?, parse_reason(&request.reason)?);
     let key = request_key(request.idempotency.take(), "dismiss_run", &request)?;
-    require_dismiss_support(tracker)?;
     if request.include_failed
         && let RunRef::LastDead(job) = &run
         && let Some((failed, _)) = workflow_retry::resolve_failed(tracker, job).await?
@@ -259,14 +242,6 @@ pub(crate) async fn dismiss(
         run_id: run.map(ToString::to_string).unwrap_or_default(),
         committed: commit_info(&done),
     })
-}
-
-/// Checks that the cluster supports dismissing runs.
-///
-/// # Errors
-/// If the feature level is below the one that introduced dismissals.
-pub(crate) fn require_dismiss_support(tracker: &dyn Backend) -> Result<(), Status> {
-    require_level(tracker, level::EXTENSIONS, "dismissing a run")
 }
 
 /// Defines the request parser for Suspend, Resume, Trigger or Delete, which have the same fields.
@@ -313,9 +288,7 @@ fn suspend_command(tracker: &dyn Backend, request: pb::SuspendRequest) -> Result
     let until = pauses::parse_end(tracker, request.end)?;
     let (by, _) = dispatch_controls::check_text_lengths(author(request.by.clone()), String::new())?;
     let operation = suspend_of(request)?;
-    let has_author = !by.is_empty()
-        && level::Rule::PausesCanEnd.applies_at(tracker.with_state(StateMachine::feature_level));
-    Ok(if has_author || until.is_some() {
+    Ok(if !by.is_empty() || until.is_some() {
         Command::SuspendWith(Box::new(SuspendWith { operation, by, until }))
     } else {
         Command::Suspend(operation)
@@ -424,16 +397,12 @@ pub(super) async fn trigger_if(
     request: pb::TriggerRequest,
     precondition: Precondition,
 ) -> Result<pb::TriggerResponse, Status> {
-    let tracker: &dyn Backend = planning;
     use pb::TriggerOutcome as Outcome;
     let overrides = request.overrides.clone().filter(|overrides| *overrides != pb::RunOverrides::default());
     let overrides = overrides.map(RunOverrides::try_from).transpose().map_err(invalid_argument)?;
     let operation = trigger_of(request)?;
     let command = match overrides {
-        Some(overrides) => {
-            require_level(tracker, level::JOB_SETS, "a trigger with overrides")?;
-            Command::TriggerWith(TriggerWith { operation, overrides: Arc::new(overrides) })
-        }
+        Some(overrides) => Command::TriggerWith(TriggerWith { operation, overrides: Arc::new(overrides) }),
         None => Command::Trigger(operation),
     };
     let done = precondition.propose(planning, command).await?;

@@ -7,12 +7,11 @@ use raftsman_domain::{RunId, Warning};
 use raftsman_jobtracker::Committed;
 use raftsman_protocol::{Reason, RpcError, parse_id};
 use raftsman_state_machine::schema::command::Conditional;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::reply::OperationReply;
 use raftsman_state_machine::{Command, Reply};
 use tonic::Status;
 
-use crate::common::handler_support::{invalid_argument, propose_command, require_level};
+use crate::common::handler_support::{invalid_argument, propose_command};
 use crate::common::planning::Planning;
 
 #[derive(Clone, Copy, Debug)]
@@ -41,9 +40,6 @@ impl Precondition {
         planning: &Planning<'_>,
         command: Command,
     ) -> Result<Committed, Status> {
-        if self.if_safe || self.planned_run.is_some() {
-            require_level(planning, level::URL_JOBS, "if_safe and planned_run_id")?;
-        }
         if self.if_safe {
             let dry_run = planning.dry_run();
             let trial = propose_command(&dry_run, command.clone()).await?;

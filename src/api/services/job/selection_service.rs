@@ -14,9 +14,7 @@ use raftsman_domain::{FieldError, JobId, RunId};
 use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::pb::selection_service_server::SelectionService;
 use raftsman_protocol::{Reason, RpcError, pb};
-use raftsman_state_machine::StateMachine;
 use raftsman_state_machine::planner::Plan;
-use raftsman_state_machine::schema::level::Rule;
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
@@ -61,16 +59,11 @@ pub(crate) async fn act_on_jobs(
     mut request: pb::ActOnJobsRequest,
 ) -> Result<pb::ActOnJobsResponse, Status> {
     let action = validate(&request)?;
-    if action == pb::JobAct::Dismiss {
-        operations::require_dismiss_support(tracker)?;
-    }
     let parsed = IdempotencyKey::of(request.idempotency.take(), "act_on_jobs", &request)?;
     pauses::parse_end(tracker, request.end)?;
     dispatch_controls::check_text_lengths(request.by.clone(), String::new())?;
     let deadline = Instant::now() + DEADLINE;
-    let is_large = request.ids.len() > SMALL_REQUEST_MAX
-        && !request.dry_run
-        && Rule::BulkRequestsAreSummarized.applies_at(tracker.with_state(StateMachine::feature_level));
+    let is_large = request.ids.len() > SMALL_REQUEST_MAX && !request.dry_run;
     let bulk_id = is_large.then(|| parsed.bulk_id());
     let new_planning = || Planning::new(tracker, request.dry_run).in_bulk(bulk_id.clone());
     let item = |(number, id): (u32, &String)| {

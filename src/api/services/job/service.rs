@@ -14,7 +14,6 @@ use raftsman_protocol::pb::job_service_server::JobService;
 use raftsman_protocol::workflow::step_payload_bytes;
 use raftsman_protocol::{Reason, RpcError, parse_id, parse_job, pb, read_duration};
 use raftsman_state_machine::schema::command::{ClientOpen, JobRef, RequestKey};
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::{CLIENT_WINDOW, REASON_CHARS_MAX};
 use raftsman_state_machine::{
     BaseError, Command, JobState, JobView, Reply, Rows, RunState, RunView, StateMachine, Tables,
@@ -26,7 +25,6 @@ use tonic::{Request, Response, Status};
 use super::precondition::Precondition;
 use super::views;
 use super::{listing, logs, not_found, operations, run_progress, submit, update};
-use crate::common::backend::Backend;
 use crate::common::handler_support::{
     commit_info, invalid_argument, linearize, mismatch_status, parse_job_ref, propose_command, read,
     read_rows, rejection_status, request_key,
@@ -396,15 +394,10 @@ pub(crate) fn stored_cron(rows: &Rows<'_>, job: &pb::Job) -> Option<CronSchedule
     }
 }
 
-/// Returns the token name to record as the job's submitter. It is empty while the cluster may include a
-/// release that cannot read the field.
-pub(crate) fn submitter(tracker: &dyn Backend) -> String {
+/// Returns the token name to record as the job's submitter.
+pub(crate) fn submitter() -> String {
     match CallerContext::current().map(|context| context.who) {
-        Some(Principal::Token { name, .. })
-            if tracker.with_state(StateMachine::feature_level) >= level::AUDIT =>
-        {
-            name
-        }
+        Some(Principal::Token { name, .. }) => name,
         _ => String::new(),
     }
 }

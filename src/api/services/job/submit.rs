@@ -4,26 +4,20 @@ use std::sync::Arc;
 
 use raftsman_domain::{CronSchedule, FieldError, JobId, JobSpec, OnConflict};
 use raftsman_jobtracker::CallerContext;
-use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
-use raftsman_protocol::workflow::uses_workflow_fields;
-use raftsman_protocol::{Reason, RpcError, pb, uses_level_8_fields};
+use raftsman_protocol::{Reason, RpcError, pb};
 use raftsman_state_machine::planner::Plan;
 use raftsman_state_machine::query::references;
 use raftsman_state_machine::schema::command::{RequestKey, Submit};
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::SUBMIT_JOBS_MAX;
 use raftsman_state_machine::schema::reply::SubmitReply;
-use raftsman_state_machine::{Command, Reply, StateMachine};
+use raftsman_state_machine::{Command, Reply};
 use tonic::{Request, Status};
 
 use super::service::{parse, reply_error, stored_cron, submit_key, submitter};
 use super::{schedule_check, trace_context};
 use crate::common::backend::Backend;
-use crate::common::handler_support::{
-    commit_info, mismatch_status, propose_command, rejection_error, require_level,
-};
+use crate::common::handler_support::{commit_info, mismatch_status, propose_command, rejection_error};
 use crate::common::planning::{Planning, plan_field};
-use crate::common::{long_ids, request_levels};
 
 pub(crate) async fn submit(
     planning: &Planning<'_>,
@@ -42,50 +36,18 @@ pub(crate) async fn submit(
         );
         return Err(RpcError::not_applied(Reason::RequestTooLarge, text).into());
     }
-    if request.jobs.iter().any(|job| !job.secret_params.is_empty()) {
-        require_level(tracker, level::AUDIT, "secret params")?;
-    }
-    if request.jobs.iter().any(uses_level_8_fields) {
-        require_level(tracker, level::JOB_SETS, "a job's description, owner, tags or notify policy")?;
-    }
-    if request.jobs.iter().any(uses_workflow_fields) {
-        require_level(tracker, level::WORKFLOWS, "a job's steps, shards, labels, sticky key or may_spawn")?;
-    }
-    if request.jobs.iter().any(uses_gate_fields) {
-        require_level(tracker, level::GATES, GATE_FIELDS)?;
-    }
-    if request.jobs.iter().any(pb::Job::closes_failures_on_success) {
-        require_level(tracker, level::V0_1_3, "close_failures")?;
-    }
-    if request.jobs.iter().any(pb::Job::secret_payload) {
-        require_level(tracker, level::SECRET_PAYLOADS, pb::Job::SECRET_PAYLOADS)?;
-    }
-    let (now, by) = (tracker.now(), submitter(tracker));
+    let (now, by) = (tracker.now(), submitter());
     let parsed: Vec<Result<Arc<JobSpec>, Vec<FieldError>>> = request
         .jobs
         .into_iter()
         .map(|job| {
-            let continues_cron = continues_cron(tracker, &job);
+            let continues_cron = continues_cron(&job);
             let mut spec = parse(existing_cron(tracker, &job).as_ref(), job, now)?;
             if continues_cron {
                 spec.extension.keeps_position = true;
             }
-            // Released SDKs do not know that a request needs a level, and send it in one batch with other jobs. Those must not fail.
-            if spec.calls_url()
-                && !tracker.is_being_created()
-                && let Err(rejection) = request_levels::check_job(tracker, &spec)
-            {
-                return Err(vec![FieldError::new("kind", rejection.message())]);
-            }
-            if spec.task_id.level() > 0
-                && !tracker.is_being_created()
-                && let Some(error) =
-                    long_ids::task_id_error(&spec.task_id, tracker.with_state(StateMachine::feature_level))
-            {
-                return Err(vec![error]);
-            }
             schedule_check::check(tracker, &spec, now)?;
-            Ok(Arc::new(with_actor(tracker, JobSpec { submitted_by: by.clone(), ..spec })))
+            Ok(Arc::new(with_actor(JobSpec { submitted_by: by.clone(), ..spec })))
         })
         .collect();
     let jobs: Vec<Arc<JobSpec>> = parsed.iter().filter_map(|parsed| parsed.as_ref().ok().cloned()).collect();
@@ -147,19 +109,14 @@ fn existing_cron(tracker: &dyn Backend, job: &pb::Job) -> Option<CronSchedule> {
     tracker.with_state(|machine| stored_cron(machine.tables(), job))
 }
 
-/// Whether a cron job keeps the runs of the schedule that it replaces. Below its level, that is only a replacement.
-fn continues_cron(tracker: &dyn Backend, job: &pb::Job) -> bool {
-    matches!(job.schedule, Some(pb::job::Schedule::Cron(_)))
-        && job.on_conflict() == pb::OnConflict::Continue
-        && level::Rule::ContinuedSchedulesKeepTheirRuns
-            .applies_at(tracker.with_state(StateMachine::feature_level))
+/// Whether a cron job keeps the runs of the schedule that it replaces.
+fn continues_cron(job: &pb::Job) -> bool {
+    matches!(job.schedule, Some(pb::job::Schedule::Cron(_))) && job.on_conflict() == pb::OnConflict::Continue
 }
 
 /// Adds the caller to a job that may replace another or change a gate, for the audit log.
-fn with_actor(tracker: &dyn Backend, mut spec: JobSpec) -> JobSpec {
-    if (spec.on_conflict == OnConflict::Replace || references::declares_gates(&spec))
-        && tracker.with_state(StateMachine::feature_level) >= level::EXTENSIONS
-    {
+fn with_actor(mut spec: JobSpec) -> JobSpec {
+    if spec.on_conflict == OnConflict::Replace || references::declares_gates(&spec) {
         spec.extension.actor = CallerContext::current().map(|context| Box::new(context.actor()));
     }
     spec

@@ -8,22 +8,19 @@ use std::collections::BTreeSet;
 
 use raftsman_domain::{FieldError, JobId, JobPatch, JobSpec};
 use raftsman_jobtracker::{CallerContext, Committed};
-use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
 use raftsman_protocol::pb;
-use raftsman_protocol::workflow::uses_workflow_fields;
 use raftsman_state_machine::schema::command::{RequestKey, Update};
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::reply::UpdateReply;
 use raftsman_state_machine::{Command, Reply};
 use tonic::Status;
 
 use super::service::{parse_reason, reply_error};
-use super::update_mask::{TYPE_ADVICE, WORKFLOW_PATHS, patch, paths};
+use super::update_mask::{TYPE_ADVICE, patch, paths};
 use super::{schedule_check, views};
 use crate::common::backend::Backend;
 use crate::common::handler_support::{
     commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, rejection_status,
-    request_key, require_level, storage_error,
+    request_key, storage_error,
 };
 use crate::common::planning::Planning;
 
@@ -40,7 +37,7 @@ pub(crate) async fn update(
         None => (None, None),
     };
     let job = parse_job_ref(id, task)?;
-    let mut paths = paths(request.update_mask.take().unwrap_or_default().paths)?;
+    let paths = paths(request.update_mask.take().unwrap_or_default().paths)?;
     let expected_revision = u32::try_from(request.expected_revision).map_err(|_| {
         let problem = format!(
             "is {}, which is out of range; give the job's current revision",
@@ -49,44 +46,7 @@ pub(crate) async fn update(
         invalid_argument(vec![FieldError::new("expected_revision", problem)])
     })?;
     let values = request.job.take().unwrap_or_default();
-    if paths.contains("secret_params") {
-        require_level(tracker, level::AUDIT, "secret params")?;
-    }
-    if paths.contains("close_failures") && values.closes_failures_on_success() {
-        require_level(tracker, level::V0_1_3, "close_failures")?;
-    }
-    if paths.contains("secret_payload") && values.secret_payload() {
-        require_level(tracker, level::SECRET_PAYLOADS, pb::Job::SECRET_PAYLOADS)?;
-    }
     tracker.catch_up(None).await?;
-    if paths.iter().any(|path| is_metadata(path))
-        && let Err(too_low) = require_level(
-            tracker,
-            level::JOB_SETS,
-            "a job's description, owner, tags and notification policy",
-        )
-    {
-        if values.has_metadata() {
-            return Err(too_low);
-        }
-        // No job has metadata yet, so clearing it changes nothing. A job that is read and sent back names its empty tags.
-        paths.retain(|path| !is_metadata(path));
-    }
-    if paths.iter().any(|path| WORKFLOW_PATHS.contains(&path.as_str()))
-        && let Err(too_low) =
-            require_level(tracker, level::WORKFLOWS, "steps, shards, labels, a sticky key or may_spawn")
-    {
-        if uses_workflow_fields(&values) {
-            return Err(too_low);
-        }
-        // As above, no job has these fields yet.
-        paths.retain(|path| !WORKFLOW_PATHS.contains(&path.as_str()));
-    }
-    let level_error = require_level(tracker, level::GATES, GATE_FIELDS).err();
-    let has_gate_level = level_error.is_none();
-    if let Some(too_low) = level_error.filter(|_| uses_gate_fields(&values)) {
-        return Err(too_low);
-    }
     let found = tracker.with_state(|machine| match machine.tables().resolve_job(&job)? {
         Some(id) => machine.tables().job_row(id),
         None => Ok(None),
@@ -96,9 +56,7 @@ pub(crate) async fn update(
         found.map_err(|error| storage_error(&error))?.filter(|row| CallerContext::scope().has_job(&row.spec));
     let patch = current.map(|row| checked_patch(tracker, &row.spec, values, &paths)).transpose();
     let (patch, violations) = match patch {
-        Ok(patch) if has_gate_level => (patch, None),
-        // No job has the fields of level 10 yet, but the path `cron` of any client would clear the calendar.
-        Ok(patch) => (patch.map(JobPatch::without_gate_fields), None),
+        Ok(patch) => (patch, None),
         Err(violations) if key == RequestKey::None => return Err(invalid_argument(violations)),
         Err(violations) => (None, Some(violations)),
     };
@@ -109,10 +67,6 @@ pub(crate) async fn update(
         Reply::Updated(result) => to_response(planning, &done, result, violations),
         _ => Err(reply_error(&done)),
     }
-}
-
-fn is_metadata(path: &str) -> bool {
-    matches!(path.split('.').next(), Some("description" | "owner" | "tags" | "notify"))
 }
 
 pub(crate) fn to_response(

@@ -82,12 +82,9 @@ mask_paths! {
         at_most_once,
         secret_payload,
         close_failures,
-    ];
-
-    /// The paths that need feature level 9. Each of `shards`, `auto_shards` and `broadcast` replaces the job's sharding.
-    pub(super) const WORKFLOW_PATHS = [
         steps,
         on_failure,
+        // Each of these three replaces the job's sharding.
         "shards",
         "auto_shards",
         "broadcast",
@@ -96,10 +93,6 @@ mask_paths! {
         labels,
         sticky_key,
         may_spawn,
-    ];
-
-    /// The paths that need feature level 10. The path `cron` also covers the calendar and the shift.
-    const GATE_PATHS = [
         gate,
         "gate.name",
         "gate.key",
@@ -131,14 +124,13 @@ mask_paths! {
 pub(super) const TYPE_ADVICE: &str = "to change a job's type, submit it again with on_conflict REPLACE";
 
 pub(super) fn paths(named: Vec<String>) -> Result<BTreeSet<String>, Status> {
-    let updatable = || [PATHS, WORKFLOW_PATHS, GATE_PATHS].concat().join(", ");
+    let updatable = || PATHS.join(", ");
     let unknown = |path: &String| {
         let problem = format!("is not an updatable field; the updatable fields are {}", updatable());
         FieldError::new(format!("update_mask.{path:.64}"), problem)
     };
-    let is_unknown = |path: &&String| {
-        [PATHS, WORKFLOW_PATHS, GATE_PATHS, FIXED_PATHS].iter().all(|known| !known.contains(&path.as_str()))
-    };
+    let is_unknown =
+        |path: &&String| [PATHS, FIXED_PATHS].iter().all(|known| !known.contains(&path.as_str()));
     // Each violation lists all paths, so their number is bounded.
     let wrong_paths: Vec<FieldError> =
         named.iter().filter(is_unknown).take(PATHS.len()).map(unknown).collect();

@@ -6,12 +6,11 @@ use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::pb;
 use raftsman_state_machine::StateMachine;
 use raftsman_state_machine::schema::command::{JobRef, RetryTarget};
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::workflow::StepChoices;
 use tonic::Status;
 
 use crate::common::backend::Backend;
-use crate::common::handler_support::{invalid_argument, read, require_level};
+use crate::common::handler_support::{invalid_argument, read};
 
 pub(crate) fn parse_choices(request: &pb::RetryRequest) -> Result<StepChoices, Status> {
     match (parse_names("rerun_steps", &request.rerun_steps), parse_names("skip_steps", &request.skip_steps)) {
@@ -59,7 +58,6 @@ pub(crate) async fn resolve_failed(
     tracker: &dyn Backend,
     job: &JobRef,
 ) -> Result<Option<(RunId, Option<Warning>)>, Status> {
-    require_level(tracker, level::V0_1_3, "include_failed")?;
     let scope = CallerContext::scope();
     let find = |machine: &StateMachine| {
         let rows = machine.tables();

@@ -5,12 +5,9 @@ use std::collections::BTreeMap;
 
 use raftsman_domain::JobId;
 use raftsman_jobtracker::{CallerContext, Committed};
-use raftsman_protocol::gate::{GATE_FIELDS, uses_gate_fields};
-use raftsman_protocol::workflow::uses_workflow_fields;
 use raftsman_protocol::{Reason, RpcError, pb};
 use raftsman_state_machine::schema::command::RequestKey;
 use raftsman_state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome};
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::{Command, Reply, Rows};
 use tonic::Status;
 
@@ -18,7 +15,7 @@ use super::apply_plan::{Plan, Planned, Planner};
 use super::{apply_options, check_job_count, parse_set};
 use crate::common::backend::{Backend, read_snapshot};
 use crate::common::handler_support::{
-    commit_info, mismatch_status, propose_command, request_key, require_level, storage_error,
+    commit_info, mismatch_status, propose_command, request_key, storage_error,
 };
 use crate::services::job::service::{parse_reason, reply_error, submitter};
 
@@ -34,16 +31,6 @@ pub(crate) async fn apply_jobs(
 ) -> Result<pb::ApplyJobsResponse, Status> {
     if !request.dry_run {
         right.clone().map_err(deny)?;
-        require_level(tracker, level::JOB_SETS, "applying a job set")?;
-        if request.jobs.iter().filter_map(|definition| definition.job.as_ref()).any(uses_workflow_fields) {
-            require_level(tracker, level::WORKFLOWS, "steps, shards, labels, a sticky key or may_spawn")?;
-        }
-        if request.jobs.iter().filter_map(|definition| definition.job.as_ref()).any(uses_gate_fields) {
-            require_level(tracker, level::GATES, GATE_FIELDS)?;
-        }
-    }
-    if request.jobs.iter().any(|definition| definition.suspended || !definition.renamed_from.is_empty()) {
-        require_level(tracker, level::COMPOSITION, "renamed_from and suspended")?;
     }
     let (set, reason) = (parse_set(&request.job_set)?, parse_reason(&request.reason)?);
     check_job_count("jobs", request.jobs.len())?;
@@ -53,7 +40,7 @@ pub(crate) async fn apply_jobs(
         set: &set,
         guard: CallerContext::current().and_then(|context| context.guard).unwrap_or_default(),
         may_apply: right.is_ok(),
-        submitter: submitter(tracker),
+        submitter: submitter(),
         now: tracker.now(),
         assumed: apply_options::assumed_rows(&request)?,
     };

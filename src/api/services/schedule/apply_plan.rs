@@ -18,14 +18,12 @@ use raftsman_state_machine::schema::guard::Guard;
 use raftsman_state_machine::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, DefinitionExtension, JobDefinition,
 };
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::row::Row;
 use raftsman_state_machine::{BaseError, Command, Key, Rows, Tables, planner};
 
 use super::field_changes::{changed_secrets, field_changes};
 use super::{apply_options, apply_results, apply_warnings, list_revisions, task_key};
 use crate::common::handler_support::rejection_error;
-use crate::common::long_ids;
 use crate::common::planning::plan_field;
 use crate::services::job::schedule_check::{calendar_of, changes_timing};
 use crate::services::job::service::{normalize_cron, parse, stored_cron};
@@ -174,9 +172,7 @@ impl Planner<'_> {
         definition: &JobDefinition,
         violations: &[FieldError],
     ) -> Result<bool, BaseError> {
-        if planner.rows.meta().feature_level < level::COMPOSITION
-            || violations.iter().all(|it| it.field == "spread")
-        {
+        if violations.iter().all(|it| it.field == "spread") {
             return Ok(false);
         }
         let (plan, end) = (planner.plan(definition)?, definition.spec.extension.end);
@@ -194,13 +190,9 @@ impl Planner<'_> {
             let key = NodeGroup::new(&job.node_group).ok().zip(TaskId::new(&job.task_id).ok());
             let task = key.as_ref().map(|(group, task)| task_key(group, task));
             let mut violations = definition_violations(&job, &wanted.stored_secret_params);
-            let mut extension = apply_options::extension(wanted, &mut violations);
-            if rows.meta().feature_level < level::COMPOSITION {
-                extension.fallback_gates.clear();
-            }
+            let extension = apply_options::extension(wanted, &mut violations);
             let old_key = key.as_ref().map(|(group, _)| group.clone()).zip(extension.renamed_from.clone());
             if let Some(key) = &key {
-                violations.extend(long_ids::task_id_error(&key.1, rows.meta().feature_level));
                 violations.extend(self.complete_payloads(rows, key, &extension, &mut job)?.err());
             }
             if key.is_some_and(|key| !keys.insert(key)) {
@@ -249,14 +241,6 @@ impl Planner<'_> {
         extension: &DefinitionExtension,
         job: &mut pb::Job,
     ) -> Result<Result<(), FieldError>, BaseError> {
-        if rows.meta().feature_level < level::SECRET_PAYLOADS {
-            let problem = "needs a higher feature level; upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`";
-            return Ok(if job.secret_payload() {
-                Err(FieldError::new("secret_payload", problem))
-            } else {
-                Ok(())
-            });
-        }
         if self.may_apply && !job.may_lack_payloads() {
             return Ok(Ok(()));
         }

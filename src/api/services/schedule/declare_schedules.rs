@@ -10,7 +10,6 @@ use raftsman_protocol::pb::schedule_service_client::ScheduleServiceClient;
 use raftsman_protocol::{duration, pb, read_duration};
 use raftsman_state_machine::query::schedule_set::Declared;
 use raftsman_state_machine::schema::job_set::JOBS_PER_COMMAND_MAX;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange};
 use raftsman_state_machine::{Command, Reply, Rows};
 use tokio::time::Instant;
@@ -20,7 +19,7 @@ use super::leases::{Changes, Leases, Process};
 use super::prune_jobs::parse_tasks;
 use super::{parse_set, task_key};
 use crate::auth::middleware;
-use crate::common::handler_support::{invalid_argument, propose_command, read_rows_for_job, require_level};
+use crate::common::handler_support::{invalid_argument, propose_command, read_rows_for_job};
 use crate::forwarding::leader_router::{LeaderRouter, Route};
 use crate::forwarding::peer_calls;
 use crate::services::job::service::reply_error;
@@ -51,7 +50,6 @@ impl Declarations {
         for (group, _) in &tasks {
             middleware::check_group(&self.tracker, &request, group.as_str())?;
         }
-        require_level(&self.tracker, level::SCHEDULE_SETS, "pruning the schedules of an application")?;
         match self.router.route(&request).await? {
             Route::Local(leader) => {
                 self.declare_here(leader.term, &Process { declarer, scope: CallerContext::scope() }, &tasks)

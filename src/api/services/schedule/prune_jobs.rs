@@ -4,14 +4,11 @@ use raftsman_domain::{FieldError, NodeGroup, TaskId};
 use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::job_set::PruneJobs;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::{Command, Reply};
 use tonic::Status;
 
 use super::{check_job_count, parse_set, task_key};
-use crate::common::handler_support::{
-    commit_info, invalid_argument, propose_command, request_key, require_level,
-};
+use crate::common::handler_support::{commit_info, invalid_argument, propose_command, request_key};
 use crate::services::job::service::{parse_reason, reply_error};
 
 pub(super) async fn prune_jobs(
@@ -22,7 +19,6 @@ pub(super) async fn prune_jobs(
     check_job_count("tasks", request.tasks.len())?;
     let tasks = parse_tasks(&request.tasks).map_err(invalid_argument)?;
     let key = request_key(request.idempotency.take(), "prune_jobs", &request)?;
-    require_level(tracker, level::JOB_SETS, "pruning a job set")?;
     let prune = PruneJobs { request: key, set, reason, tasks: tasks.clone() };
     let done = propose_command(tracker, Command::PruneJobs(prune)).await?;
     let Reply::Pruned(removed) = &done.reply else { return Err(reply_error(&done)) };

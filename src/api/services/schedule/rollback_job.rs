@@ -10,9 +10,7 @@ use tonic::Status;
 
 use super::list_revisions::History;
 use crate::common::backend::{Backend, read_snapshot};
-use crate::common::handler_support::{
-    invalid_argument, parse_job_ref, propose_command, request_key, require_level,
-};
+use crate::common::handler_support::{invalid_argument, parse_job_ref, propose_command, request_key};
 use crate::common::planning::Planning;
 use crate::services::job::service::{check_cron, parse_reason, reply_error};
 use crate::services::job::{schedule_check, update};
@@ -39,7 +37,6 @@ pub(crate) async fn rollback_job(
         );
         invalid_argument(vec![FieldError::new("expected_revision", problem)])
     })?;
-    require_level(tracker, level::JOB_SETS, "a rollback")?;
     let scope = CallerContext::scope();
     let read = |rows: &Rows<'_>| Ok((History::read(rows, &job, &scope)?, rows.first_reply(&key)?.is_some()));
     let (history, is_retry) = read_snapshot(tracker, read).await?;
@@ -97,11 +94,7 @@ fn patch(tracker: &dyn Backend, history: &History, number: u64) -> Result<JobPat
 
 pub(super) fn restoring(current: &JobSpec, restored: &JobSpec) -> JobPatch {
     // Even clearing a field needs its feature level, which the cluster may not have.
-    let needed = match current.level().max(restored.level()) {
-        used if used >= level::GATES => used,
-        _ if current.uses_workflow_fields() || restored.uses_workflow_fields() => level::WORKFLOWS,
-        _ => level::JOB_SETS,
-    };
+    let needed = current.level().max(restored.level()).max(level::FLOOR);
     let mut patch = JobPatch::restoring(restored).limited_to_level(needed);
     // A patch that names the gate would declare its old limits again.
     if restored.extension.gate == current.extension.gate {

@@ -14,10 +14,9 @@ use raftsman_protocol::{Reason, RpcError, pb, read_timestamp};
 use raftsman_state_machine::planner::{BackfillPlan, BackfillSource, Plan};
 use raftsman_state_machine::query::backfills::{self, CoveredTimes, backfill_job};
 use raftsman_state_machine::schema::command::Submit;
-use raftsman_state_machine::schema::level::{self, Rule};
 use raftsman_state_machine::schema::reply::{Rejection, SubmitReply};
 use raftsman_state_machine::schema::row::{JobRow, PeriodicRow, Recurrence};
-use raftsman_state_machine::{BaseError, Command, Reply, Rows, StateMachine};
+use raftsman_state_machine::{BaseError, Command, Reply, Rows};
 use tonic::Status;
 
 use super::backfill_doubts::{self, Doubt};
@@ -25,7 +24,7 @@ use super::backfill_times::{Origin, scheduled_times};
 use crate::common::backend::{Backend, read_snapshot};
 use crate::common::handler_support::{
     commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, rejection_error,
-    rejection_status, request_key, require_level,
+    rejection_status, request_key,
 };
 use crate::common::planning::plan_field;
 use crate::services::job::not_found;
@@ -91,7 +90,6 @@ pub(crate) async fn backfill(
         None => parse_job_ref(None, None),
     }?;
     let (range, parallel) = parse(&request).map_err(invalid_argument)?;
-    require_level(tracker, level::WORKFLOWS, "a backfill")?;
     let (scope, missing) = (CallerContext::scope(), request.missing);
     let read = |rows: &Rows<'_>| {
         let Some(id) = rows.resolve_job(&target)? else { return Ok(None) };
@@ -132,10 +130,9 @@ pub(crate) async fn backfill(
     let unsettled = periodic.and_then(|row| backfills::unsettled_from(&row, tracker.now()));
     let source = BackfillSource { job: &job, gate, covered: &covered, unsettled };
     let mut planned = source.plan(&schedule, missing);
-    let has_origin = Rule::BackfillsHaveAnOrigin.applies_at(tracker.with_state(StateMachine::feature_level));
-    let zone = has_origin.then(|| backfill_doubts::zone_of(&job.spec));
+    let zone = backfill_doubts::zone_of(&job.spec);
     let moved = |&time: &Timestamp| {
-        let window = backfill_doubts::window(time, (&schedule, &past), zone.as_ref());
+        let window = backfill_doubts::window(time, (&schedule, &past), &zone);
         Some(Doubt { time, success: covered.moved_success(&job, time, window)? })
     };
     let doubtful = if missing { Vec::from_iter(planned.times.iter().filter_map(moved)) } else { Vec::new() };
@@ -176,12 +173,10 @@ pub(crate) async fn backfill(
         let fan_out = FanOut { children: Children::PlannedTimes(Arc::new(times)), parallel, tolerate: 0 };
         let mut spec = backfill_job(&job.spec, task_id, fan_out);
         spec.priority = request.priority.unwrap_or(spec.priority);
-        spec.submitted_by = submitter(tracker);
+        spec.submitted_by = submitter();
         let origin = BackfillOrigin { job: id, missing_only: missing };
         spec.extension.description = backfills::description(origin, &range);
-        if has_origin {
-            spec.extension.backfill = Some(origin);
-        }
+        spec.extension.backfill = Some(origin);
         spec.check().map_err(invalid_argument)?;
         jobs.push(Arc::new(spec));
     }

@@ -28,10 +28,10 @@ pub(super) fn zone_of(spec: &JobSpec) -> TimeZone {
 pub(super) fn window(
     time: Timestamp,
     (schedule, range): (&[Timestamp], &Range<Timestamp>),
-    zone: Option<&TimeZone>,
+    zone: &TimeZone,
 ) -> Range<Timestamp> {
     let own_period = |neighbour: Timestamp| {
-        date_and_hour(neighbour, zone?)?.into_iter().find(|period| !period.contains(&time))
+        date_and_hour(neighbour, zone)?.into_iter().find(|period| !period.contains(&time))
     };
     let half = |span: Millis| Millis::new(span.get() / 2);
     let earlier = schedule[..schedule.partition_point(|other| *other < time)].last();
@@ -98,7 +98,7 @@ mod tests {
     }
 
     /// Returns the days from 19 to 24 December that are certainly missing after the job has moved from `old` to `new`.
-    fn missing_days(old: &str, new: &str, zone: Option<&TimeZone>) -> Vec<u32> {
+    fn missing_days(old: &str, new: &str, zone: &TimeZone) -> Vec<u32> {
         let successes = [20, 21, 23, 24].map(|day| at(day, old));
         let schedule = Vec::from_iter((19..=24).map(|day| at(day, new)));
         let range = at(19, "00:00")..at(25, "00:00");
@@ -111,24 +111,22 @@ mod tests {
     #[test]
     fn success_belongs_to_the_nearest_time_if_that_has_its_date() {
         for new in ["04:00", "01:00", "14:00"] {
-            assert_eq!(missing_days("02:30", new, Some(&TimeZone::UTC)), [19, 22], "{new}");
+            assert_eq!(missing_days("02:30", new, &TimeZone::UTC), [19, 22], "{new}");
         }
-        assert!(missing_days("02:30", "04:00", None).is_empty());
     }
 
     #[test]
     fn move_that_may_have_crossed_midnight_leaves_both_days_doubtful() {
-        assert!(missing_days("02:30", "23:00", Some(&TimeZone::UTC)).is_empty());
-        assert_eq!(missing_days("23:30", "00:30", Some(&TimeZone::UTC)), [19]);
+        assert!(missing_days("02:30", "23:00", &TimeZone::UTC).is_empty());
+        assert_eq!(missing_days("23:30", "00:30", &TimeZone::UTC), [19]);
         let shanghai = TimeZoneDatabase::bundled().get("Asia/Shanghai").unwrap();
-        assert_eq!(missing_days("23:30", "00:30", Some(&shanghai)), [19, 20, 23]);
+        assert_eq!(missing_days("23:30", "00:30", &shanghai), [19, 20, 23]);
     }
 
     #[test]
     fn success_belongs_to_the_nearest_time_of_its_hour() {
         let schedule = ["01:10", "02:10", "03:10"].map(|time| at(20, time));
-        let found =
-            window(schedule[1], (&schedule, &(Timestamp::ZERO..Timestamp::MAX)), Some(&TimeZone::UTC));
+        let found = window(schedule[1], (&schedule, &(Timestamp::ZERO..Timestamp::MAX)), &TimeZone::UTC);
         assert_eq!(found, at(20, "01:40")..at(20, "03:00"));
     }
 

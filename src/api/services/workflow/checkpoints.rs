@@ -11,7 +11,6 @@ use raftsman_protocol::{Reason, RpcError, pb, timestamp};
 use raftsman_state_machine::schema::checkpoint::{
     CheckpointKind, CheckpointOperation, CheckpointRow, SignalRow, WaitOperation, WaitState, WriteCheckpoint,
 };
-use raftsman_state_machine::schema::level::{self, Rule};
 use raftsman_state_machine::{BaseError, Command, Reply, Rows, StateMachine};
 use tonic::Status;
 
@@ -35,9 +34,8 @@ pub(crate) async fn write(
     let claim = Claim::parse(tracker, &request.node_group, &request.identity, execution)?;
     let (others, keep_running) = (std::mem::take(&mut request.concurrent_waits), request.keep_running);
     let mut command = parse_write(request).map_err(|error| invalid_argument(vec![error]))?;
-    claim.verify(tracker, level::CHECKPOINTS, "a checkpoint, a wait or the at-most-once mark").await?;
-    let compared_waits = (keep_running || !others.is_empty())
-        && Rule::WaitsCanBeConcurrent.applies_at(tracker.with_state(StateMachine::feature_level));
+    claim.verify(tracker).await?;
+    let compared_waits = keep_running || !others.is_empty();
     if compared_waits {
         let waits = parse_waits(command.clone(), others).map_err(|error| invalid_argument(vec![error]))?;
         (command.name, command.operation) =

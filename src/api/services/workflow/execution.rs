@@ -9,10 +9,9 @@ use raftsman_domain::workflow::limits::{
 use raftsman_domain::{ExecutionId, FieldError, Identity, Item, NodeGroup, RunId, Scope, StepName, Workflow};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::pb;
-use raftsman_protocol::workflow::{STEP_OPTIONS, workflow_from_pb};
+use raftsman_protocol::workflow::workflow_from_pb;
 use raftsman_state_machine::query::inputs::InputCursor;
 use raftsman_state_machine::query::steps::ChildView;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::schema::row::ActiveRun;
 use raftsman_state_machine::schema::workflow::Emit;
@@ -22,8 +21,7 @@ use tonic::Status;
 use super::steps::child_state;
 use crate::auth::tasktracker_scope::TrackerScope;
 use crate::common::handler_support::{
-    invalid_argument, linearize, propose_command, read_rows_for_job, rejection_error, require_level,
-    storage_error,
+    invalid_argument, linearize, propose_command, read_rows_for_job, rejection_error, storage_error,
 };
 use crate::common::pagination::{self, FilterFingerprint};
 use crate::services::job::service::reply_error;
@@ -71,18 +69,16 @@ impl Claim {
         Ok(active.filter(|active| self.scope.has_kind(&active.kind)))
     }
 
-    /// Checks the claim, and that the cluster has the level that `feature` needs.
-    pub(super) async fn verify(&self, tracker: &JobTracker, level: u32, feature: &str) -> Result<(), Status> {
+    /// Checks the claim against the tables.
+    pub(super) async fn verify(&self, tracker: &JobTracker) -> Result<(), Status> {
         let is_held = || {
             let run =
                 tracker.read(|machine| self.active_run(machine.tables(), self.held_run(machine.tables())));
             run.map(|run| run.is_some()).map_err(|error| storage_error(&error))
         };
         // An execution never changes its holder, so only a negative answer can be out of date.
-        let is_known = is_held()? && tracker.with_state(StateMachine::feature_level) >= level;
-        if !is_known {
+        if !is_held()? {
             linearize(tracker).await?;
-            require_level(tracker, level, feature)?;
             if !is_held()? {
                 return Err(self.rejection());
             }
@@ -98,13 +94,7 @@ impl Claim {
 pub(crate) async fn emit(tracker: &JobTracker, request: pb::EmitRequest) -> Result<pb::EmitResponse, Status> {
     let claim = Claim::parse(tracker, &request.node_group, &request.identity, request.execution)?;
     let command = parse_emit(request).map_err(invalid_argument)?;
-    claim.verify(tracker, level::WORKFLOWS, "emitting items or steps").await?;
-    if command.steps.as_ref().is_some_and(|steps| steps.uses_gates()) {
-        require_level(tracker, level::GATES, "steps with gates")?;
-    }
-    if command.steps.as_ref().is_some_and(|steps| steps.uses_step_options()) {
-        require_level(tracker, level::COMPOSITION, STEP_OPTIONS)?;
-    }
+    claim.verify(tracker).await?;
     let done = propose_command(tracker, Command::Emit(command)).await?;
     let Reply::Emitted(items) = done.reply else { return Err(reply_error(&done)) };
     Ok(pb::EmitResponse { items, feature_level: tracker.with_state(StateMachine::feature_level) })

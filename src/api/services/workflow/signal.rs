@@ -6,13 +6,12 @@ use raftsman_protocol::pb::signal_request::Target;
 use raftsman_protocol::{parse_id, pb};
 use raftsman_state_machine::schema::checkpoint::Signal;
 use raftsman_state_machine::schema::command::JobRef;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::{Command, Reply};
 use tonic::Status;
 
 use super::checkpoints::{parse_name, parse_value};
 use crate::common::handler_support::{
-    commit_info, invalid_argument, parse_job_ref, propose_command, request_key, require_level,
+    commit_info, invalid_argument, parse_job_ref, propose_command, request_key,
 };
 use crate::services::job::service::reply_error;
 
@@ -21,7 +20,6 @@ pub(super) async fn send(
     request: pb::SignalRequest,
 ) -> Result<pb::SignalResponse, Status> {
     let signal = parse(request)?;
-    require_level(tracker, level::CHECKPOINTS, "a signal")?;
     let done = propose_command(tracker, Command::Signal(Box::new(signal))).await?;
     let Reply::Signalled(run) = done.reply else { return Err(reply_error(&done)) };
     Ok(pb::SignalResponse { run_id: run.to_string(), committed: commit_info(&done) })

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use raftsman_domain::{Millis, Timestamp};
 use raftsman_state_machine::schema::alarm::{AlarmRow, AlarmTransition, PendingNotification};
 use raftsman_state_machine::schema::alarm_delivery::DeliveryState;
-use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::row::Row;
 use raftsman_state_machine::{BaseError, Key, Rows};
 
@@ -25,8 +24,6 @@ pub(super) struct Queue {
     occasions: Vec<Arc<AlarmView>>,
     /// The other members of their incidents, which no target needs any more.
     finished_members: Vec<Arc<AlarmView>>,
-    /// Whether the feature level allows incidents.
-    has_incidents: bool,
 }
 
 /// A target that does not need the alarms that recovered before `since`, unless it was notified of them.
@@ -63,7 +60,6 @@ impl Queue {
         Ok(Queue {
             occasions: view::views(occasions, false, &view::silences(rows, now)?).map(Arc::new).collect(),
             finished_members: view::views(finished, false, &[]).map(Arc::new).collect(),
-            has_incidents: Rule::AlarmsFormIncidents.applies_at(rows.meta().feature_level),
         })
     }
 
@@ -77,7 +73,7 @@ impl Queue {
     }
 
     pub(super) fn awaits_incident(&self, alarm: &AlarmView) -> bool {
-        self.has_incidents && alarm.needs_incident()
+        alarm.needs_incident()
     }
 
     pub(super) fn add_local(&mut self, alarms: &LocalAlarms, silences: &[SilenceView]) {

@@ -2,7 +2,6 @@
 //! alarms, with the targets and silences that it read last.
 
 use raftsman_domain::{AlarmTarget, Timestamp};
-use raftsman_state_machine::schema::level::HEALTH;
 use raftsman_state_machine::schema::target::TargetRow;
 use raftsman_state_machine::{BaseError, Rows, StateMachine};
 
@@ -20,8 +19,6 @@ pub(super) struct StoredSettings {
     pub(super) with_reports: Vec<AlarmTarget>,
     /// The cluster time of the tables at that read.
     pub(super) time: Timestamp,
-    /// Whether the feature level allows the queue of notifications.
-    pub(super) has_queue: bool,
 }
 
 impl StoredSettings {
@@ -37,7 +34,6 @@ impl StoredSettings {
                 with_reports,
                 silences: view::silences(tables, now)?,
                 time: machine.now(),
-                has_queue: machine.feature_level() >= HEALTH,
             })
         };
         let reader = tracker.clone();

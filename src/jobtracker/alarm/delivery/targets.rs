@@ -208,7 +208,7 @@ impl Targets {
         let finished =
             queue.finished((&recipients, self.stored.time), &scan.tracker.options().alarms, scan.time);
         progress::finish_local(scan.tracker, &finished);
-        if let Some(command) = progress::finish_command(&finished).filter(|_| self.stored.has_queue) {
+        if let Some(command) = progress::finish_command(&finished) {
             let tracker = scan.tracker.clone();
             self.cleanup = Some(tokio::spawn(async move { progress::commit(&tracker, command).await }));
         }
@@ -227,11 +227,6 @@ impl Targets {
                 continue;
             };
             if state.round.is_none() && *state.target != target {
-                // Without the queue, a wider route would select the recoveries of the last hour. With it, a new
-                // route must not drop what is waiting.
-                if state.target.settings.route != target.settings.route && !self.stored.has_queue {
-                    state.since = since;
-                }
                 state.target = Arc::new(target);
                 state.schedule.reset();
             }

@@ -6,7 +6,6 @@ use raftsman_state_machine::planner::{BackfillSource, Plan, PlanEffect};
 use raftsman_state_machine::query::failures::FailureState;
 use raftsman_state_machine::query::same_work::SameWork;
 use raftsman_state_machine::schema::command::{JobOperation, JobRef, RequestKey, Retry, RetryTarget};
-use raftsman_state_machine::schema::level::CHECKPOINTS;
 use raftsman_state_machine::schema::reply::OperationReply;
 use raftsman_state_machine::schema::row::{FinalState, HistoryRow, JobRow, SkipReason};
 use raftsman_state_machine::schema::workflow::{PendingEdit, RetrySteps, StepChoices};
@@ -26,7 +25,7 @@ impl Health<'_> {
             reason: String::new(),
         };
         let is_safe = self.plan(&Command::Trigger(operation))?.is_some_and(|plan| plan.warnings.is_empty());
-        Ok(is_safe.then(|| self.guarded(Advice::new(introduction, Action::Trigger(job)))))
+        Ok(is_safe.then(|| guarded(Advice::new(introduction, Action::Trigger(job)))))
     }
 
     pub(super) fn finished_run_advice(&self, run: RunId) -> Result<Advice, BaseError> {
@@ -55,9 +54,7 @@ impl Health<'_> {
         }
         match row.final_state {
             _ if self.rows.is_skipped_by_restore(run.job, row)? => Ok(check_outcome(run, Vec::new())),
-            _ if row.extension.outcome_unknown => {
-                Ok(self.guarded(check_outcome(run, self.skippable_steps(run)?)))
-            }
+            _ if row.extension.outcome_unknown => Ok(guarded(check_outcome(run, self.skippable_steps(run)?))),
             FinalState::Skipped { last, count: 2.., .. } if !job.spec.extension.fixed_delay => {
                 self.backfill_advice((run.job, &job), (row.planned(), last))
             }
@@ -73,11 +70,11 @@ impl Health<'_> {
         let choices = StepChoices { rerun: Vec::new(), skip: edit.doubtful_steps.clone() };
         let steps = Vec::from_iter(choices.skip.iter().map(ToString::to_string));
         Ok(match self.plan_retry(run, choices)? {
-            Some(plan) if plan.warnings.is_empty() && steps.is_empty() => self.guarded(Advice::new(
+            Some(plan) if plan.warnings.is_empty() && steps.is_empty() => guarded(Advice::new(
                 "keep what has succeeded, and run the rest with",
                 Action::Retry { run, rerun: Vec::new() },
             )),
-            Some(plan) if plan.warnings.is_empty() => self.guarded(Advice::new(
+            Some(plan) if plan.warnings.is_empty() => guarded(Advice::new(
                 "check these steps, and replace --skip with --rerun for each whose work is not done, in",
                 Action::CheckOutcome { run, steps },
             )),
@@ -137,14 +134,6 @@ impl Health<'_> {
         Ok(Some(Advice::new(introduction, action)))
     }
 
-    /// `--if-safe` needs dry runs, which an older JobTracker would take for real requests.
-    fn guarded(&self, advice: Advice) -> Advice {
-        Advice {
-            guard: if self.rows.meta().feature_level > CHECKPOINTS { " --if-safe" } else { "" },
-            ..advice
-        }
-    }
-
     fn retry_advice(&self, (run, row): (RunId, &HistoryRow), job: &JobRow) -> Result<Advice, BaseError> {
         // A plain retry would find the stored timeout. The steps of a workflow wait again by themselves.
         let store = row.extension.store.filter(|_| row.extension.workflow.is_none());
@@ -166,10 +155,7 @@ impl Health<'_> {
                 };
                 let log =
                     row.extension.workflow.map(|_| format!("read `raftsman job logs {run} --children`, "));
-                self.guarded(Advice::new(
-                    log.unwrap_or_default() + introduction,
-                    Action::Retry { run, rerun },
-                ))
+                guarded(Advice::new(log.unwrap_or_default() + introduction, Action::Retry { run, rerun }))
             }
             _ if self.is_covered((run, row), job)? => covered(run.job),
             Some(Plan { warnings, .. }) if warnings[0].code == WarningCode::RepeatsTrigger => Advice::new(
@@ -268,6 +254,11 @@ impl Health<'_> {
             _ => None,
         }))
     }
+}
+
+/// Makes the advised command check again that it is safe.
+fn guarded(advice: Advice) -> Advice {
+    Advice { guard: " --if-safe", ..advice }
 }
 
 fn covered(job: JobId) -> Advice {

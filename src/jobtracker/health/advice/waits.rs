@@ -4,7 +4,6 @@ use raftsman_domain::http_request::{HttpRequest, V2_LABEL};
 use raftsman_domain::shell_command::{SHELL_KIND, ScriptForm, recover_script};
 use raftsman_domain::{JobId, Kind, NodeGroup, RunId};
 use raftsman_protocol::pb::WaitReason;
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
 use raftsman_state_machine::{BaseError, GateCause, GateWait};
 
@@ -217,7 +216,6 @@ impl Health<'_> {
         (gate, key): (&str, &str),
         halted_by: Option<RunId>,
     ) -> Advice {
-        let halted_by = halted_by.filter(|_| self.rows.meta().feature_level >= level::URL_JOBS);
         let action = Action::ReleaseKey {
             group: group.clone(),
             gate: gate.to_owned(),

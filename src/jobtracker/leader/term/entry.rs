@@ -8,7 +8,6 @@ use raftsman_dispatch::{Event, Intent, Load, RoutedDemand};
 use raftsman_domain::{Action, ExecutionId, JobSpec, Kind, NodeGroup, SessionId, Timestamp};
 use raftsman_state_machine::query::next_children::NextChildren;
 use raftsman_state_machine::schema::command::{Complete, Dispatch, DispatchOnly, Reclaim, Return, RunClass};
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::row::JobRow;
 use raftsman_state_machine::{BaseError, Command, Indexes, LogEntry, ProcessHold, StateMachine};
 
@@ -241,10 +240,6 @@ impl LeaderState {
                 let mut ready =
                     self.expected.estimate_ready(self.dispatcher.roster(), indexes, &group, &demand);
                 if let Some(queue) = with_suspect {
-                    if machine.feature_level() < level::EXTENSIONS {
-                        suspects.extend(self.dispatch_around_suspects(&machine, &group, queue));
-                        continue;
-                    }
                     if let Some(suspect) = self.quarantine(&machine, &group, queue) {
                         suspects.push(suspect);
                         self.count_executing(now, &machine, &group);

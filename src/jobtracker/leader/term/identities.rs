@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use raftsman_domain::{Identity, NodeGroup, SessionId};
 use raftsman_state_machine::BaseError;
-use raftsman_state_machine::schema::level::Rule;
 
 use super::LeaderState;
 use super::proposal::PendingSession;
@@ -86,9 +85,6 @@ impl LeaderState {
             known.filter(|row| row.is_online() && row.incarnation != hello.start).map(|row| row.session);
         if let Some(holder) = rival.filter(|session| roster.is_attached(*session)) {
             return Ok(Admission::Reject { holder });
-        }
-        if !Rule::IdentitiesSurviveReconnects.applies_at(machine.feature_level()) {
-            return Ok(Admission::Admit);
         }
         let may_be_working = |session: &SessionId| {
             let executions = || machine.tables().indexes().executions_of(*session);

@@ -28,7 +28,6 @@ use raftsman_dispatch::{DispatchConfig, Dispatcher, Event, ExpectedRuns, Intent}
 use raftsman_domain::{JobId, Millis, NodeGroup, RunId, SessionId, Timestamp};
 use raftsman_fault_injection::failpoint::failpoint;
 use raftsman_state_machine::schema::command::{OfflineReason, Plan, Reclaim, ReclaimReason};
-use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::limits::PLAN_JOBS_MAX;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::{Applied, BaseError, Command, Effect, ProcessHold, Reply};
@@ -91,10 +90,6 @@ pub struct LeaderState {
     planning: bool,
     /// The sessions for which `TrackerOffline` has been proposed.
     ending: BTreeSet<SessionId>,
-    /// The sessions whose labels are not registered, because their hello came below feature level 9.
-    unlabelled: BTreeSet<SessionId>,
-    /// The sessions whose process is not registered, because their hello came below feature level 19.
-    unknown_processes: BTreeSet<SessionId>,
     /// The sessions that the tables show as stopping once the queued commands are applied.
     stopping: BTreeSet<SessionId>,
     deliveries: Deliveries,
@@ -141,8 +136,6 @@ impl LeaderState {
             needs_plan: true,
             planning: false,
             ending: BTreeSet::new(),
-            unlabelled: BTreeSet::new(),
-            unknown_processes: BTreeSet::new(),
             stopping: BTreeSet::new(),
             deliveries: Deliveries::default(),
             feedback: FeedbackDelivery::new(now),
@@ -244,7 +237,6 @@ impl LeaderState {
             }
         }
         self.limit_quarantine_stalls(now);
-        self.request_processes(now);
         self.retry_waiting_hellos(now);
         self.fail_timed_out_feedback(now);
         if self.cleanup.is_due(now) && !(self.can_search() && self.cleanup.want_search(now)) {
@@ -253,8 +245,7 @@ impl LeaderState {
     }
 
     fn can_search(&self) -> bool {
-        let machine = self.machine.read();
-        machine.feature_level() >= level::PURGE && machine.tables().has_old_runs()
+        self.machine.read().tables().has_old_runs()
     }
 
     /// Returns whether to start a search for old runs now. The result arrives as [`ToLeader::SearchResult`].
@@ -339,7 +330,6 @@ impl LeaderState {
         for session in std::mem::take(&mut self.stalled) {
             self.break_stream(now, session);
         }
-        self.request_labels(now);
         let machine = self.machine.read();
         if has_tick {
             self.burst_pacing.on_tick(machine.tables(), took);

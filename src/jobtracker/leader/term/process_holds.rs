@@ -3,10 +3,7 @@
 //! The state machine enforces a hold, which also covers the dispatches that are in flight when it begins. The leader only has to
 //! send the runs elsewhere in the meantime, and to dispatch again when the hold ends.
 
-use std::time::Instant;
-
-use raftsman_domain::{SessionId, Timestamp};
-use raftsman_state_machine::schema::level::Rule;
+use raftsman_domain::Timestamp;
 
 use super::LeaderState;
 
@@ -23,21 +20,5 @@ impl LeaderState {
 
     pub(super) fn next_release(&self) -> Option<Timestamp> {
         self.process_holds.values().map(|hold| hold.until).min()
-    }
-
-    /// Once the cluster records processes, makes the TaskTrackers whose numbers were ignored send a new hello. They keep their
-    /// sessions and executions. A stream stays open while an at-most-once push is in transit on it.
-    pub(super) fn request_processes(&mut self, now: Instant) {
-        if self.unknown_processes.is_empty()
-            || !Rule::QuarantinesCoverTheProcess.applies_at(self.machine.read().feature_level())
-        {
-            return;
-        }
-        let can_close =
-            |session: &&SessionId| self.streams.get(session).is_some_and(|it| it.unconfirmed.is_empty());
-        let sessions: Vec<SessionId> = self.unknown_processes.iter().filter(can_close).copied().collect();
-        for session in sessions {
-            self.break_stream(now, session);
-        }
     }
 }

@@ -82,43 +82,4 @@ impl LeaderState {
         let roster = self.dispatcher.roster();
         self.quarantining.retain(|_, session| roster.reserved_of(*session) > 0);
     }
-
-    /// Returns the next dispatch for a group that has a suspect, below feature level 7. Only one such
-    /// dispatch is in flight at a time.
-    pub(super) fn dispatch_around_suspects(
-        &mut self,
-        machine: &StateMachine,
-        group: &NodeGroup,
-        ready: &ReadyGroup,
-    ) -> Option<(Command, Origin)> {
-        if self.dispatcher.roster().reserved(group) > 0 {
-            return None;
-        }
-        let (session, runs_max) = self.choose_around_suspects(machine, group, ready)?;
-        self.dispatcher.reserve(session, runs_max);
-        Some((
-            Command::Dispatch(Dispatch { session, runs_max }),
-            Origin::Dispatch { session, requested: runs_max },
-        ))
-    }
-
-    fn choose_around_suspects(
-        &self,
-        machine: &StateMachine,
-        group: &NodeGroup,
-        ready: &ReadyGroup,
-    ) -> Option<(SessionId, u32)> {
-        let mut for_suspect: Option<(usize, SessionId)> = None;
-        for (session, free, kinds) in self.dispatcher.roster().free_trackers(group) {
-            match ready.before_suspect(kinds) {
-                (0, false) => {}
-                (0, true) => {
-                    let executing = machine.tables().indexes().executing_on(session);
-                    for_suspect = for_suspect.into_iter().chain([(executing, session)]).min();
-                }
-                (others, _) => return Some((session, free.min(u32::try_from(others).unwrap_or(u32::MAX)))),
-            }
-        }
-        for_suspect.map(|(_, session)| (session, 1))
-    }
 }

@@ -15,7 +15,6 @@ use raftsman_state_machine::schema::command::{
     TrackerOffline, TrackerOnline, TrackerOnlineWith, TrackerSample, TrackerStopping,
 };
 use raftsman_state_machine::schema::extension::OnlineExtension;
-use raftsman_state_machine::schema::level::{self, Rule};
 use raftsman_state_machine::schema::reply::{CompleteReply, Push};
 use raftsman_state_machine::schema::row::{ActiveState, TrackerRow, TrackerState};
 use raftsman_state_machine::{BaseError, Command};
@@ -54,8 +53,7 @@ const COMPLETE_BYTES_MAX: usize = 2 << 20;
 impl LeaderState {
     /// Proposes the command that opens or resumes a session.
     pub(super) fn propose_online(&mut self, pending: PendingSession) {
-        let (hello, feature_level) = (&pending.hello, self.machine.read().feature_level());
-        let has_processes = Rule::QuarantinesCoverTheProcess.applies_at(feature_level);
+        let hello = &pending.hello;
         let online = TrackerOnline {
             node_group: hello.node_group.clone(),
             identity: hello.identity.clone(),
@@ -63,22 +61,10 @@ impl LeaderState {
             capacity: hello.capacity,
             kinds: hello.kinds.iter().cloned().collect(),
             held_executions: hello.running.union(&hello.unacknowledged).copied().collect(),
-            extension: OnlineExtension { process: if has_processes { hello.process } else { 0 } },
+            extension: OnlineExtension { process: hello.process },
         };
-        let has_level = feature_level >= level::WORKFLOWS;
-        let command = online_command(online, has_level.then_some(&hello.labels));
+        let command = online_command(online, Some(&hello.labels));
         self.queues.push(AdmissionQueue::Completion, command, Origin::Hello(Box::new(pending)));
-    }
-
-    /// Once the cluster supports labels, makes the TaskTrackers whose labels were ignored send a new hello. They keep
-    /// their sessions and executions.
-    pub(super) fn request_labels(&mut self, now: Instant) {
-        if self.unlabelled.is_empty() || self.machine.read().feature_level() < level::WORKFLOWS {
-            return;
-        }
-        for session in std::mem::take(&mut self.unlabelled) {
-            self.break_stream(now, session);
-        }
     }
 
     pub(super) fn handle_tracker_message(
@@ -150,7 +136,7 @@ impl LeaderState {
     /// Proposes the command if it changes anything. The state machine needs it to route sticky keys and broadcasts.
     fn propose_stopping(&mut self, command: TrackerStopping) {
         let is_change = if command.stopping {
-            self.machine.read().feature_level() >= level::COMPOSITION && self.stopping.insert(command.session)
+            self.stopping.insert(command.session)
         } else {
             self.stopping.remove(&command.session)
         };
@@ -344,8 +330,6 @@ impl LeaderState {
     fn close_stream(&mut self, session: SessionId) -> Option<OpenStream> {
         let stream = self.streams.remove(&session)?;
         self.by_stream.remove(&stream.number);
-        self.unlabelled.remove(&session);
-        self.unknown_processes.remove(&session);
         Some(stream)
     }
 
@@ -445,13 +429,6 @@ impl LeaderState {
             },
         );
         self.by_stream.insert(stream, session);
-        let registered = machine.tables().indexes().tracker_labels(&hello.node_group, &hello.identity);
-        if registered.is_none() && !hello.labels.is_empty() {
-            self.unlabelled.insert(session);
-        }
-        if hello.process != 0 && !machine.tables().indexes().has_process(session) {
-            self.unknown_processes.insert(session);
-        }
         drop(machine);
         self.propose_stopping(TrackerStopping { session, stopping: hello.draining });
         self.dirty.insert(hello.node_group);
@@ -534,7 +511,7 @@ impl LeaderState {
     }
 }
 
-/// Returns the command that registers a TaskTracker. Without labels it is the one that every release knows.
+/// Returns the command that registers a TaskTracker.
 fn online_command(online: TrackerOnline, labels: Option<&Labels>) -> Command {
     match labels.filter(|labels| !labels.is_empty()) {
         Some(labels) => Command::TrackerOnlineWith(TrackerOnlineWith { online, labels: labels.clone() }),

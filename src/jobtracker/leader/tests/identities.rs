@@ -1,15 +1,14 @@
 //! Two processes that claim the same identity.
 
 use raftsman_domain::ExecutionId;
-use raftsman_state_machine::schema::level::{self, Rule};
 
 use super::{Term, pushed};
 use crate::leader::ToLeader;
 use crate::session_messages::{FromTracker, SessionRejection, ToTracker};
 
 /// Returns a term in which a TaskTracker with one execution has lost its stream, or its leader.
-fn disconnected(level: u32, has_new_leader: bool) -> (Term, Vec<ExecutionId>) {
-    let mut term = Term::begin_at(level);
+fn disconnected(has_new_leader: bool) -> (Term, Vec<ExecutionId>) {
+    let mut term = Term::begin();
     let (stream, mut inbox) = term.hello(&[]);
     term.submit("a");
     let running = pushed(&mut inbox);
@@ -20,9 +19,8 @@ fn disconnected(level: u32, has_new_leader: bool) -> (Term, Vec<ExecutionId>) {
 
 #[test]
 fn process_that_reconnects_keeps_its_identity_and_executions() {
-    let without_rule = Rule::IdentitiesSurviveReconnects.level() - 1;
-    for (level, has_new_leader) in [(level::NEWEST, false), (level::NEWEST, true), (without_rule, true)] {
-        let (mut term, running) = disconnected(level, has_new_leader);
+    for has_new_leader in [false, true] {
+        let (mut term, running) = disconnected(has_new_leader);
         let (_, mut rival) = term.hello_of("g", 8, &[]);
         term.wait(1);
         let _holder = term.hello(&running);
@@ -30,14 +28,14 @@ fn process_that_reconnects_keeps_its_identity_and_executions() {
         let is_rejected =
             matches!(rival.try_recv(), Ok(ToTracker::Rejected(SessionRejection::IdentityInUse)));
         let is_running = term.machine.read().tables().indexes().execution(running[0]).is_some();
-        assert_eq!([is_rejected, is_running], [level != without_rule; 2]);
+        assert_eq!([is_rejected, is_running], [true; 2]);
     }
 }
 
 #[test]
 fn restarted_process_is_admitted_after_the_grace_unless_it_has_left() {
     for has_left in [false, true] {
-        let (mut term, running) = disconnected(level::NEWEST, true);
+        let (mut term, running) = disconnected(true);
         let (stream, mut restarted) = term.hello_of("g", 8, &[]);
         if has_left {
             term.send(ToLeader::Detached { stream });
@@ -60,7 +58,7 @@ fn only_the_first_of_two_simultaneous_processes_is_admitted() {
 #[test]
 fn process_that_ran_beside_a_rival_keeps_its_executions_for_the_whole_lease() {
     for ran_beside in [false, true] {
-        let mut term = Term::begin_at(level::NEWEST);
+        let mut term = Term::begin();
         let is_rival_admitted = |term: &mut Term| {
             let (_, mut rival) = term.hello_of("g", 8, &[]);
             term.wait(1);

@@ -3,7 +3,7 @@
 use raftsman_domain::{
     ExecutionId, GateLimits, JobGate, JobId, JobSpec, Labels, Millis, NodeGroup, Route, RunId,
 };
-use raftsman_state_machine::schema::command::{RaiseLevel, RequestKey, SetLimits, Submit};
+use raftsman_state_machine::schema::command::{RequestKey, SetLimits, Submit};
 use raftsman_state_machine::schema::level::{NEWEST, URL_JOBS};
 use raftsman_state_machine::{Command, Tables};
 use tokio::sync::mpsc::Receiver;
@@ -209,27 +209,6 @@ fn resize_keeps_the_process_and_its_hold() {
     let (mut term, _, media, mut mail) = quarantined();
     [media.stream, mail.stream].into_iter().for_each(|stream| term.receive(stream, FromTracker::Resize(8)));
     term.submit_jobs(vec![job_of("mail", "t")]);
-    assert_eq!(mail.pushed(), []);
-}
-
-#[test]
-fn process_is_registered_once_the_upgrade_is_finished() {
-    let mut term = Term::begin_at(URL_JOBS);
-    term.make_suspects(&["media"]);
-    let (mut media, mut mail) = (term.connect("media", 3, &[]), term.connect("mail", 3, &[]));
-    let suspect = media.pushed();
-    term.submit_jobs(vec![job_of("mail", "before")]);
-    let running = mail.pushed();
-    assert_eq!(running.len(), 1, "older JobTrackers know no holds");
-
-    term.propose(Command::RaiseLevel(RaiseLevel { to: NEWEST }));
-    term.pass(1);
-    assert!(matches!(mail.inbox.try_recv(), Ok(ToTracker::Rejected(_))), "a new hello is requested");
-    let (mut media, mut mail) = (term.connect("media", 3, &suspect), term.connect("mail", 3, &running));
-    term.receive(media.stream, success(suspect[0]));
-    term.commit();
-    assert_eq!(media.pushed().len(), 1);
-    term.submit_jobs(vec![job_of("mail", "after")]);
     assert_eq!(mail.pushed(), []);
 }
 

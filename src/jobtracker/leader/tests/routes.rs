@@ -6,14 +6,13 @@ use raftsman_domain::{
     Children, FanOut, Identity, JobSpec, Labels, NodeGroup, Route, Step, StepName, Workflow,
 };
 use raftsman_state_machine::Command;
-use raftsman_state_machine::schema::command::{Drain, RaiseLevel, RequestKey, Submit, Undrain};
-use raftsman_state_machine::schema::level;
+use raftsman_state_machine::schema::command::{Drain, RequestKey, Submit, Undrain};
 use tokio::sync::mpsc::Receiver;
 use tokio::sync::oneshot;
 
 use super::{Term, job, pushed, success};
 use crate::leader::{AdmissionQueue, ToLeader};
-use crate::session_messages::{FromTracker, SessionRejection, ToTracker};
+use crate::session_messages::{FromTracker, ToTracker};
 
 fn gpu() -> Labels {
     Labels::from([("gpu".to_owned(), "a100".to_owned())])
@@ -119,15 +118,12 @@ fn stopping_tasktracker_gives_up_its_sticky_keys_and_gets_no_broadcast() {
 }
 
 #[test]
-fn stopping_needs_its_feature_level_and_ends_with_a_hello_that_is_not_draining() {
+fn stopping_ends_with_a_hello_that_is_not_draining() {
     // The start number 7 is the same process, and 8 a restarted one.
     for start in [7, 8] {
-        let mut term = Term::begin_at(level::WORKFLOWS);
+        let mut term = Term::begin();
         let (stream, _inbox) = term.hello(&[]);
         term.commit();
-        term.receive(stream, FromTracker::Stopping);
-        assert_eq!(term.commit(), []);
-        term.propose(Command::RaiseLevel(RaiseLevel { to: level::COMPOSITION }));
         term.receive(stream, FromTracker::Stopping);
         assert!(term.commit().iter().any(|command| matches!(command, Command::TrackerStopping(_))));
 
@@ -179,14 +175,8 @@ fn step_is_dispatched_in_the_entry_with_the_result_of_its_last_predecessor() {
 }
 
 #[test]
-fn labels_from_before_the_upgrade_are_registered_after_it_and_survive_a_resize() {
-    let mut term = Term::begin_at(level::FIRST);
-    let (_, mut inbox) = term.hello_with(("w", "g", 7), &[], gpu());
-    assert!(matches!(term.commit()[..], [Command::TrackerOnline(_)]));
-    term.propose(Command::RaiseLevel(RaiseLevel { to: level::WORKFLOWS }));
-    let last = std::iter::from_fn(|| inbox.try_recv().ok()).last();
-    assert!(matches!(last, Some(ToTracker::Rejected(SessionRejection::SessionEnded))), "{last:?}");
-
+fn labels_survive_a_resize() {
+    let mut term = Term::begin();
     let (stream, mut inbox) = connect(&mut term, "w", gpu());
     term.receive(stream, FromTracker::Resize(3));
     term.commit();

@@ -75,23 +75,6 @@ impl Guard {
         unless_retried(rows, command, rejection)
     }
 
-    /// Makes only the checks that [`Guard::check_state`] omits below feature level 13. Until then, a JobTracker makes them
-    /// before it proposes the command.
-    ///
-    /// # Errors
-    /// Fails if the disk fails.
-    pub fn check_before_upgrade(
-        &self,
-        rows: &Rows<'_>,
-        command: &Command,
-    ) -> Result<Option<Rejection>, BaseError> {
-        let command = command.innermost();
-        if self.check_named_jobs(rows, command)?.is_some() {
-            return Ok(None);
-        }
-        unless_retried(rows, command, self.check_detours(rows, command)?)
-    }
-
     fn check_named_jobs(&self, rows: &Rows<'_>, command: &Command) -> Result<Option<Rejection>, BaseError> {
         Ok(match command {
             Command::Submit(submit) => {

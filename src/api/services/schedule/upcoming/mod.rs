@@ -125,11 +125,7 @@ fn forecast(rows: &Rows<'_>, schedule: &StoredSchedule, now: Timestamp) -> Resul
     if let Some(calendar) = &calendar {
         Arc::make_mut(&mut row).follow(calendar);
     }
-    let feature_level = rows.meta().feature_level;
-    Ok(Forecast::new(
-        UnplannedJob { id: *id, job: Arc::clone(job), row, calendar, feature_level },
-        conditions,
-    ))
+    Ok(Forecast::new(UnplannedJob { id: *id, job: Arc::clone(job), row, calendar }, conditions))
 }
 
 /// Returns the start of a run's current execution, or of its steps.

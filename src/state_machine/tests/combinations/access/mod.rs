@@ -41,8 +41,8 @@ enum Fault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Checks {
     Current,
-    /// The JobTrackers are new, but the feature level is raised only halfway through the case.
-    DuringUpgrade,
+    /// The case begins with data of feature level 11, whose level is raised before the token acts.
+    AfterUpgrade,
     /// Only those of the state machine at feature level 11.
     Released,
 }
@@ -75,10 +75,10 @@ impl Dice {
 
 fn run_case(seed: u64, checks: Checks) -> World {
     let mut world = World::new(Dice { seed, throws: 0 }, checks);
-    for round in 0..ROUNDS {
-        if checks == Checks::DuringUpgrade && round == ROUNDS / 2 {
-            world.fixture.raise_level(NEWEST);
-        }
+    if checks == Checks::AfterUpgrade {
+        world.fixture.raise_level(NEWEST);
+    }
+    for _ in 0..ROUNDS {
         world.token_acts();
         world.admin_acts();
         world.workers_act();
@@ -96,7 +96,7 @@ fn no_detour_gives_more_rights() {
     let mut reached = BTreeSet::new();
     for seed in REGRESSIONS.into_iter().chain(seeds.iter()) {
         let world =
-            run_case(seed, if seed.is_multiple_of(4) { Checks::DuringUpgrade } else { Checks::Current });
+            run_case(seed, if seed.is_multiple_of(4) { Checks::AfterUpgrade } else { Checks::Current });
         assert!(world.faults.is_empty(), "seed {seed}: {:?}\n{}", world.faults, world.story.join("\n"));
         reached.extend(world.reached);
     }

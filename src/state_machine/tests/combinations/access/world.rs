@@ -19,7 +19,7 @@ use crate::fixture::Fixture;
 use crate::schema::checkpoint::{CheckpointOperation, CheckpointReply, WriteCheckpoint};
 use crate::schema::command::{Complete, Completion, Dispatch, Guarded, TrackerOnline};
 use crate::schema::job_set::JobDefinition;
-use crate::schema::level::{CHECKPOINTS, COMPOSITION};
+use crate::schema::level::CHECKPOINTS;
 use crate::schema::reply::{Push, Rejection, UpdateReply};
 use crate::schema::row::{ActiveRun, Row};
 use crate::schema::workflow::Emit;
@@ -41,7 +41,6 @@ pub(super) struct World {
     pub(super) story: Vec<String>,
     /// Whether the token could update the admin's job at any time.
     pub(super) was_open: bool,
-    checks: Checks,
     is_open: bool,
     sessions: Vec<SessionId>,
     approvals: u32,
@@ -69,7 +68,6 @@ impl World {
             roots: Vec::new(),
             faults: BTreeSet::new(),
             reached: BTreeSet::new(),
-            checks,
             is_open,
             was_open: is_open,
             sessions: Vec::new(),
@@ -113,13 +111,6 @@ impl World {
             return None;
         }
         if guard.depends_on_state(&command) {
-            let checks_early =
-                self.checks == Checks::DuringUpgrade && self.fixture.machine.feature_level() < COMPOSITION;
-            if checks_early
-                && guard.check_before_upgrade(self.fixture.machine.tables(), &command).unwrap().is_some()
-            {
-                return None;
-            }
             command = Command::Guarded(Guarded { guard, inner: Box::new(command) });
         }
         let reply = self.run(command);
