@@ -4,11 +4,10 @@
 //! to the least recently used TaskTracker. The remainder is assigned in further rounds until no run is ready
 //! or no slot is free.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use raftsman_domain::{Kind, NodeGroup, SessionId};
+use raftsman_domain::{AcceptedKinds, Kind, NodeGroup, SessionId};
 
-use super::accepts_kind;
 use super::tasktrackers::{Load, Roster};
 
 /// The number of ready runs of each kind for which no `Dispatch` has been proposed yet.
@@ -56,13 +55,13 @@ fn candidates<'a>(
     ready: &ReadyCounts,
     mut left: u32,
     load_of: impl Fn(SessionId) -> Option<Load>,
-) -> Vec<(SessionId, u32, &'a BTreeSet<Kind>)> {
+) -> Vec<(SessionId, u32, &'a AcceptedKinds)> {
     let (mut found, mut unplaced) = (Vec::new(), ready.clone());
     for (session, tracker, kinds) in roster.by_use(group) {
         if left == 0 {
             break;
         }
-        if !ready.keys().any(|kind| accepts_kind(kinds, kind)) {
+        if !ready.keys().any(|kind| kinds.contains(kind)) {
             continue;
         }
         let free = load_of(session).map_or_else(|| tracker.free(), |load| tracker.free_with(load));
@@ -75,9 +74,9 @@ fn candidates<'a>(
 }
 
 /// Takes up to `limit` ready runs of the accepted kinds and returns their number.
-fn take(ready: &mut ReadyCounts, kinds: &BTreeSet<Kind>, limit: u32) -> u32 {
+fn take(ready: &mut ReadyCounts, kinds: &AcceptedKinds, limit: u32) -> u32 {
     let mut taken = 0;
-    for (_, count) in ready.iter_mut().filter(|(kind, _)| accepts_kind(kinds, kind)) {
+    for (_, count) in ready.iter_mut().filter(|(kind, _)| kinds.contains(kind)) {
         let some = u32::try_from(*count).unwrap_or(u32::MAX).min(limit - taken);
         *count -= some as usize;
         taken += some;
@@ -104,7 +103,12 @@ mod tests {
         let mut roster = Roster::default();
         for (session, capacity, kinds) in trackers {
             let kinds = kinds.iter().map(|name| kind(name)).collect();
-            let attached = Attachment { stream: 1, node_group: group(), kinds, capacity: *capacity };
+            let attached = Attachment {
+                stream: 1,
+                node_group: group(),
+                kinds: AcceptedKinds::new(kinds, Default::default()),
+                capacity: *capacity,
+            };
             #[expect(clippy::disallowed_methods, reason = "the test needs only an arbitrary starting time")]
             roster.attach(Instant::now(), SessionId::from_u64(*session), attached, 0);
         }

@@ -16,10 +16,10 @@ mod routes;
 mod tasktrackers;
 mod timeouts;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use raftsman_domain::{ExecutionId, Kind, NodeGroup, RunId, SessionId};
+use raftsman_domain::{ExecutionId, NodeGroup, RunId, SessionId};
 use raftsman_state_machine::schema::reply::Push;
 
 pub use assignment::ReadyCounts;
@@ -195,11 +195,6 @@ impl Dispatcher {
     }
 }
 
-/// Whether a TaskTracker with these kinds accepts `kind`. An empty set accepts all kinds except that of requests.
-pub fn accepts_kind(kinds: &BTreeSet<Kind>, kind: &Kind) -> bool {
-    kind.is_accepted_by(kinds)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -214,7 +209,7 @@ mod tests {
         let (mut dispatcher, session) = (Dispatcher::new(config), SessionId::from_u64(1));
         let node_group = NodeGroup::new("trade").unwrap();
         let attached =
-            Attachment { stream: 1, node_group: node_group.clone(), kinds: BTreeSet::new(), capacity };
+            Attachment { stream: 1, node_group: node_group.clone(), kinds: Default::default(), capacity };
         dispatcher.step(now, Event::Attached { session, attached, executing: 0 });
         (dispatcher, now, session, node_group)
     }

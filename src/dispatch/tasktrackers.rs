@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use raftsman_domain::{Kind, NodeGroup, SessionId};
+use raftsman_domain::{AcceptedKinds, NodeGroup, SessionId};
 
 /// The connection details from a TaskTracker's hello message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,7 +13,7 @@ pub struct Attachment {
     /// session.
     pub stream: u64,
     pub node_group: NodeGroup,
-    pub kinds: BTreeSet<Kind>,
+    pub kinds: AcceptedKinds,
     pub capacity: u32,
 }
 
@@ -56,7 +56,7 @@ impl Tracker {
         load.slots.saturating_sub(taken)
     }
 
-    pub(super) fn kinds(&self) -> Option<&BTreeSet<Kind>> {
+    pub(super) fn kinds(&self) -> Option<&AcceptedKinds> {
         self.attached.as_ref().map(|attached| &attached.kinds)
     }
 }
@@ -110,7 +110,7 @@ impl Roster {
 
     /// Returns the group's TaskTrackers that have free slots, with the number of slots and the accepted
     /// kinds, least recently used first.
-    pub fn free_trackers(&self, group: &NodeGroup) -> Vec<(SessionId, u32, &BTreeSet<Kind>)> {
+    pub fn free_trackers(&self, group: &NodeGroup) -> Vec<(SessionId, u32, &AcceptedKinds)> {
         let free =
             |(session, tracker): (SessionId, &'_ Tracker)| (tracker.last_used, session, tracker.free());
         let mut order: Vec<_> = self.of_group(group).map(free).filter(|(_, _, free)| *free > 0).collect();
@@ -123,15 +123,15 @@ impl Roster {
     pub fn pool<'a>(
         &'a self,
         group: &'a NodeGroup,
-        kinds: &'a BTreeSet<Kind>,
+        kinds: &'a AcceptedKinds,
     ) -> impl Iterator<Item = SessionId> + 'a {
         self.of_group(group)
             .filter(move |(_, tracker)| tracker.kinds() == Some(kinds))
             .map(|(session, _)| session)
     }
 
-    /// The kinds that an attached session takes. The empty set stands for all kinds.
-    pub fn kinds_of(&self, session: SessionId) -> Option<&BTreeSet<Kind>> {
+    /// The kinds that an attached session takes.
+    pub fn kinds_of(&self, session: SessionId) -> Option<&AcceptedKinds> {
         self.trackers.get(&session)?.kinds()
     }
 
@@ -163,7 +163,7 @@ impl Roster {
     pub(super) fn by_use(
         &self,
         group: &NodeGroup,
-    ) -> impl Iterator<Item = (SessionId, &Tracker, &BTreeSet<Kind>)> {
+    ) -> impl Iterator<Item = (SessionId, &Tracker, &AcceptedKinds)> {
         let sessions = self.groups.get(group).into_iter().flat_map(|group| &group.by_use);
         sessions.filter_map(|(_, session)| {
             let tracker = self.trackers.get(session)?;

@@ -33,6 +33,7 @@ mod secrets;
 pub mod shell_command;
 mod spelling;
 mod time;
+mod tracker_traits;
 mod warning;
 pub mod workflow;
 
@@ -68,6 +69,8 @@ pub use secrets::redact::redact_tokens_in_output;
 pub use secrets::redact::{id_of_token, redact_tokens};
 pub use spelling::{edit_distance, nearest_name};
 pub use time::{Clock, Millis, SystemClock, Timestamp};
+#[doc(hidden)]
+pub use tracker_traits::{AcceptedKinds, TrackerTraits};
 pub use warning::{Warning, WarningCode};
 pub use work_calendar::{CalendarDay, Day, ShiftProgress, WorkCalendar};
 pub use workflow::{Children, FanOut, Item, OnFailure, Parent, SpawnTarget, Step, When, Workflow};

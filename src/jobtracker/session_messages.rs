@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{
     BizLogLine, ErrorOrigin, ExecutionId, Identity, Kind, Labels, Millis, NodeGroup, Outcome, RunId,
-    SessionId, Timestamp,
+    SessionId, Timestamp, TrackerTraits,
 };
 use raftsman_state_machine::schema::command::Completion;
 use raftsman_state_machine::schema::command::FeedbackFailure;
@@ -33,6 +33,7 @@ pub struct Hello {
     pub process: u64,
     pub capacity: u32,
     pub kinds: BTreeSet<Kind>,
+    pub traits: TrackerTraits,
     pub labels: Labels,
     pub running: BTreeSet<ExecutionId>,
     /// The executions whose results have not been acknowledged yet.

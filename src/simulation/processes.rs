@@ -22,7 +22,7 @@ const AWAITED: &str = "awaited";
 const POLL_INTERVAL: Ms = 500;
 
 impl World {
-    /// Gives each pair of TaskTrackers one process. A remaining TaskTracker is of an earlier release. Only the first process accepts
+    /// Gives each pair of TaskTrackers one process. A remaining TaskTracker sends no number. Only the first process accepts
     /// the jobs that wait for each other.
     pub(super) fn share_processes(&mut self) {
         for tracker in &mut self.trackers[jobs::GROUPS.len()..] {

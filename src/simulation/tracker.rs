@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman_domain::{
     Action, BizLogLevel, BizLogLine, ExecutionId, Identity, Kind, NodeGroup, Outcome, RunId, Timestamp,
+    TrackerTraits,
 };
 use raftsman_state_machine::schema::command::{Completion, ExecutionLines};
 use raftsman_state_machine::schema::reply::{CompleteReply, Push};
@@ -38,6 +39,7 @@ impl Timers {
 
 #[derive(Clone, Debug)]
 pub(super) struct Hello {
+    pub(super) traits: TrackerTraits,
     pub(super) node_group: NodeGroup,
     pub(super) identity: Identity,
     pub(super) start: u64,
@@ -115,6 +117,7 @@ pub(super) enum Stopping {
 
 #[derive(Clone, Debug)]
 struct Running {
+    is_at_most_once: bool,
     run: RunId,
     stopping: Stopping,
 }
@@ -128,7 +131,7 @@ pub(super) struct Tracker {
     pub(super) timers: Timers,
     /// The incarnation number, which increases with each restart.
     pub(super) start: u64,
-    /// The number that it shares with the other TaskTrackers of its process, or 0 for a TaskTracker of an earlier release.
+    /// The number that it shares with the other TaskTrackers of its process, or 0 if it sends none.
     pub(super) process: u64,
     pub(super) alive: bool,
     /// The process is frozen until this time.
@@ -200,6 +203,12 @@ impl Tracker {
         }
     }
 
+    /// A TaskTracker with an odd capacity stands for one of release 0.1.3, which declares nothing.
+    fn traits(&self) -> TrackerTraits {
+        let is_new = self.capacity.is_multiple_of(2);
+        TrackerTraits { excludes_commands: is_new, fixed_identity: is_new, continues_at_most_once: is_new }
+    }
+
     pub(super) fn die(&mut self) {
         (self.alive, self.stream) = (false, None);
         self.running.clear();
@@ -246,6 +255,7 @@ impl Tracker {
             identity: self.identity.clone(),
             start: self.start,
             process: self.process,
+            traits: self.traits(),
             capacity: self.capacity,
             kinds: self.kinds.clone(),
             running: self.running.keys().copied().collect(),
@@ -320,7 +330,9 @@ impl Tracker {
         } else if self.draining || self.cut_off || self.running.len() >= self.capacity as usize {
             self.returned.push(execution);
         } else {
-            self.running.insert(execution, Running { run: push.run, stopping: Stopping::No });
+            let is_at_most_once = push.spec.extension.at_most_once;
+            self.running
+                .insert(execution, Running { is_at_most_once, run: push.run, stopping: Stopping::No });
             self.highest_started = self.highest_started.max(execution);
             actions.push(TrackerAction::Begin(push));
         }
@@ -336,7 +348,9 @@ impl Tracker {
     }
 
     fn stop_all(&mut self, why: Stopping, actions: &mut Vec<TrackerAction>) {
-        let running: Vec<ExecutionId> = self.running.keys().copied().collect();
+        let spares_at_most_once = why == Stopping::CutOff && self.traits().continues_at_most_once;
+        let stopped = self.running.iter().filter(|(_, it)| !(spares_at_most_once && it.is_at_most_once));
+        let running: Vec<ExecutionId> = stopped.map(|(execution, _)| *execution).collect();
         running.into_iter().for_each(|execution| self.stop(execution, why, actions));
     }
 

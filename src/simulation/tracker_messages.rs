@@ -6,12 +6,14 @@ use raftsman_state_machine::schema::command::Completion;
 use super::tracker::{FromTracker, Hello, ToTracker};
 
 pub(super) fn convert_hello(hello: Hello, stream_number: u64) -> real::Hello {
-    let Hello { node_group, identity, start, process, capacity, kinds, running, unacked, draining } = hello;
+    let Hello { node_group, identity, start, process, traits, capacity, kinds, running, unacked, draining } =
+        hello;
     real::Hello {
         node_group,
         identity,
         start,
         process,
+        traits,
         capacity,
         kinds,
         running,

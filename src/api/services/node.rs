@@ -367,6 +367,7 @@ fn tasktracker(tracker: &JobTracker, view: &TrackerView, labels: &Labels) -> pb:
         since_time: Some(timestamp(view.row.since)),
         capacity: view.row.slots.unwrap_or(view.row.capacity),
         own_capacity: view.row.slots.map_or(0, |_| view.row.capacity),
+        excludes_commands: view.row.extension.traits.excludes_commands,
         draining: view.row.is_draining(),
         leaving: view.row.drained.as_ref().is_some_and(|drained| drained.leave),
         drained: view.row.drained.as_ref().map(|drained| dispatch_controls::hold(&drained.hold)),

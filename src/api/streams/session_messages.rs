@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use raftsman_domain::{
     Action, BizLogLevel, BizLogLine, ErrorOrigin, ExecutionId, FieldError, Identity, Kind, Millis, NodeGroup,
-    Route, RunId, Timestamp, limits,
+    Route, RunId, Timestamp, TrackerTraits, limits,
 };
 use raftsman_jobtracker::SessionTimes;
 use raftsman_jobtracker::progress::MESSAGE_BYTES_MAX;
@@ -48,6 +48,11 @@ pub(crate) fn hello(hello: pb::Hello) -> Result<Hello, Vec<FieldError>> {
             identity,
             start: hello.start_number,
             process: hello.process_number,
+            traits: TrackerTraits {
+                excludes_commands: hello.excludes_commands,
+                fixed_identity: hello.fixed_identity,
+                continues_at_most_once: hello.continues_at_most_once,
+            },
             capacity: hello.capacity,
             kinds,
             labels: hello.labels,

@@ -1,6 +1,5 @@
 //! Finds and validates the requests of a job and its steps, and decides which TaskTrackers accept them.
 
-use std::collections::BTreeSet;
 
 use super::{HTTP_KIND, HttpRequest};
 use crate::{Children, FieldError, JobPatch, JobSpec, Kind, Workflow};
@@ -11,12 +10,6 @@ impl Kind {
     /// Whether this is [`HTTP_KIND`].
     pub fn is_http(&self) -> bool {
         self.as_str() == HTTP_KIND
-    }
-
-    /// Whether a TaskTracker that names these kinds accepts this one. One that names none accepts all except
-    /// [`HTTP_KIND`], because it would take the request for a script or for its own data.
-    pub fn is_accepted_by(&self, kinds: &BTreeSet<Kind>) -> bool {
-        kinds.contains(self) || (kinds.is_empty() && !self.is_http())
     }
 }
 

@@ -7,6 +7,7 @@ mod isolation;
 mod process_holds;
 mod routes;
 mod samples;
+mod traits;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -66,6 +67,7 @@ struct Term {
     next_stream: u64,
     /// The process number that the next hello sends.
     process: u64,
+    traits: raftsman_domain::TrackerTraits,
 }
 
 impl Term {
@@ -101,6 +103,7 @@ impl Term {
             at,
             next_stream: 1,
             process: 0,
+            traits: Default::default(),
         }
     }
 
@@ -218,6 +221,7 @@ impl Term {
             identity: Identity::new(identity).expect("a name"),
             start,
             process: self.process,
+            traits: self.traits,
             stream_number: stream,
             capacity: 2,
             kinds: BTreeSet::new(),

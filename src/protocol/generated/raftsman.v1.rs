@@ -14659,6 +14659,9 @@ pub struct Node {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// TaskTrackers only. True if it gets no job of the kind `sh`, although `kinds` is empty.
+    #[prost(bool, tag = "38")]
+    pub excludes_commands: bool,
 }
 /// The details of a node group's pause or a TaskTracker's drain.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -19139,6 +19142,18 @@ pub struct Hello {
     /// whole process. A TaskTracker that polls over HTTP sends it in the header `x-raftsman-process`. 0 if unknown.
     #[prost(uint64, tag = "16")]
     pub process_number: u64,
+    /// True if the TaskTracker cannot run commands although `kinds` is empty. It then gets no job of the kind `sh`.
+    #[prost(bool, tag = "17")]
+    pub excludes_commands: bool,
+    /// True if `identity` was chosen or stored, so that a restarted process has it again. A broadcast then includes the
+    /// TaskTracker even while it is offline, unless it has left or is drained.
+    #[prost(bool, tag = "18")]
+    pub fixed_identity: bool,
+    /// True if the TaskTracker keeps an at-most-once execution running when its lease ends, and never reports a success for
+    /// work that a stop has cut short. If the run has become DEAD by the time it reconnects, the execution is not stopped,
+    /// and its success dismisses the run.
+    #[prost(bool, tag = "19")]
+    pub continues_at_most_once: bool,
 }
 /// Confirms that the session is attached to the stream.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -19153,7 +19168,7 @@ pub struct Welcome {
     #[prost(message, optional, tag = "3")]
     pub heartbeat_interval: ::core::option::Option<::prost_types::Duration>,
     /// The lease duration. The TaskTracker must stop its executions when this much time has passed since it sent the last
-    /// heartbeat that was acknowledged.
+    /// heartbeat that was acknowledged. At-most-once executions may continue.
     #[prost(message, optional, tag = "4")]
     pub stop_working_after: ::core::option::Option<::prost_types::Duration>,
     /// The limits that the TaskTracker must observe.
@@ -19704,6 +19719,15 @@ pub struct PollRequest {
     /// The oldest samples that no response has acknowledged, in chronological order.
     #[prost(message, repeated, tag = "15")]
     pub samples: ::prost::alloc::vec::Vec<Sample>,
+    /// As in Hello. It must be the same in every poll of a process, like the next two fields.
+    #[prost(bool, tag = "16")]
+    pub excludes_commands: bool,
+    /// As in Hello.
+    #[prost(bool, tag = "17")]
+    pub fixed_identity: bool,
+    /// As in Hello.
+    #[prost(bool, tag = "18")]
+    pub continues_at_most_once: bool,
 }
 /// The jobs and instructions for a TaskTracker. The response also acknowledges the poll as a heartbeat: a quorum
 /// confirmed the leader at most 100 ms before the poll arrived.
@@ -19713,7 +19737,8 @@ pub struct PollResponse {
     #[prost(string, tag = "1")]
     pub session_id: ::prost::alloc::string::String,
     /// The lease duration, measured from the time at which this poll was *sent*. If no later poll succeeds within it, the
-    /// TaskTracker must stop its executions, because other TaskTrackers may then run them.
+    /// TaskTracker must stop its executions, because other TaskTrackers may then run them. At-most-once executions may
+    /// continue.
     #[prost(message, optional, tag = "2")]
     pub stop_working_after: ::core::option::Option<::prost_types::Duration>,
     /// The limits that the TaskTracker must observe.

@@ -2,13 +2,14 @@
 //!
 //! A result is accepted if it belongs to the run's current execution. A result that is resent because its
 //! acknowledgement was lost gets the same reply again. Any other result is stale: it is acknowledged and
-//! recorded in the job log, but does not change the run.
+//! recorded in the job log, but does not change the run. Only the late success of an at-most-once run dismisses it.
 
 use std::sync::Arc;
 
 use raftsman_domain::{Action, RunId, Timestamp};
 
-use crate::lifecycle::checkpoints::{at_most_once, parking};
+use super::dismiss::dismiss_run;
+use crate::lifecycle::checkpoints::{at_most_once, lost_executions, parking};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::gates::breakers;
 use crate::lifecycle::requeue::end_attempt;
@@ -17,11 +18,14 @@ use crate::lifecycle::{revision, suspension};
 use crate::schema::command::{Complete, Completion};
 use crate::schema::reply::{CompleteReply, Reply};
 use crate::schema::row::{
-    ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, HistoryRow, JobLogKind, JobLogRow, StopReason,
+    ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, HistoryRow, JobLogKind, JobLogRow, Requester,
+    StopReason,
 };
 use crate::tables::base_store::BaseError;
 use crate::tables::job_log;
 use crate::tables::transaction::Change;
+
+const LATE_SUCCESS: &str = "its execution succeeded after the cluster had lost contact with the TaskTracker";
 
 pub(super) fn apply(change: &mut Change<'_>, complete: &Complete) -> Result<Reply, BaseError> {
     let indexes = change.indexes();
@@ -192,6 +196,12 @@ fn handle_duplicate_or_stale(
         return Ok(CompleteReply::Accepted);
     }
     log_stale_result(change, result)?;
+    if result.outcome.action == Action::ExecuteSuccess
+        && lost_executions::has_continued(change, result.run, result.execution)?
+    {
+        // A run that an operator has already retried or dismissed stays as it is.
+        dismiss_run(change, result.run, Requester { by: None, reason: LATE_SUCCESS.to_owned() })?;
+    }
     Ok(CompleteReply::Stale)
 }
 

@@ -36,13 +36,17 @@ pub(super) fn apply(change: &mut Change<'_>, dismiss: &Dismiss) -> Result<Reply,
             },
         };
         match run {
-            Ok(run) => dismiss_run(change, run, dismiss),
+            Ok(run) => dismiss_run(change, run, Requester::of(&dismiss.request, &dismiss.reason)),
             Err(rejection) => Ok(StoredReply::Rejected(rejection)),
         }
     })
 }
 
-fn dismiss_run(change: &mut Change<'_>, run: RunId, dismiss: &Dismiss) -> Result<StoredReply, BaseError> {
+pub(super) fn dismiss_run(
+    change: &mut Change<'_>,
+    run: RunId,
+    requester: Requester,
+) -> Result<StoredReply, BaseError> {
     if change.active_run(run)?.is_some() {
         return Ok(StoredReply::Rejected(Rejection::NotDead(run)));
     }
@@ -73,11 +77,7 @@ fn dismiss_run(change: &mut Change<'_>, run: RunId, dismiss: &Dismiss) -> Result
     }
     dead_queue::release(change, run, old, row)?;
     job_alarms::on_failure_closed(change, (run.job, &job.spec))?;
-    change.log_operation(
-        run,
-        LoggedOperation::Dismissed,
-        Requester::of(&dismiss.request, &dismiss.reason),
-    )?;
+    change.log_operation(run, LoggedOperation::Dismissed, requester)?;
     Ok(OperationReply::Dismissed(run).into())
 }
 

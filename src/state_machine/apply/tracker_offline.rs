@@ -1,6 +1,7 @@
 //! Marks a TaskTracker as offline and reclaims its executions.
 
 use super::tracker_online;
+use crate::lifecycle::checkpoints::lost_executions;
 use crate::lifecycle::{requeue, routing};
 use crate::schema::command::{OfflineReason, ReclaimReason, TrackerOffline};
 use crate::schema::reply::{Rejection, Reply};
@@ -13,7 +14,11 @@ pub(super) fn apply(change: &mut Change<'_>, offline: &TrackerOffline) -> Result
         return Ok(Reply::Rejected(Rejection::UnknownSession(offline.session)));
     };
     let (state, since) = (TrackerState::Offline(offline.reason), change.now());
-    change.put_tracker(&group, &identity, TrackerRow { state, since, ..TrackerRow::clone(&row) })?;
+    let mut row = TrackerRow { state, since, ..TrackerRow::clone(&row) };
+    if offline.reason == OfflineReason::Silent && row.extension.traits.continues_at_most_once {
+        row.extension.lost_executions.extend(lost_executions::of_session(change, offline.session)?);
+    }
+    change.put_tracker(&group, &identity, row)?;
     tracker_online::write_event(
         change,
         &group,

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{Identity, Labels, NodeGroup, SessionId};
+use raftsman_domain::{Identity, Labels, NodeGroup, SessionId, TrackerTraits};
 
 use crate::lifecycle::node_history;
 use crate::lifecycle::{requeue, routing};
@@ -50,6 +50,15 @@ pub(super) fn apply(
     let mut extension = same.map(|row| row.extension.clone()).unwrap_or_default();
     if online.extension.process != 0 && Rule::QuarantinesCoverTheProcess.applies_at(change.feature_level()) {
         extension.process = online.extension.process;
+    }
+    if online.extension.traits != TrackerTraits::NONE
+        && Rule::TrackersDeclareTraits.applies_at(change.feature_level())
+    {
+        extension.traits = online.extension.traits;
+    }
+    if let (None, Some(old)) = (same, &existing) {
+        let lost = old.extension.lost_executions.iter().copied();
+        extension.lost_executions = lost.filter(|(id, _)| online.held_executions.contains(id)).collect();
     }
     let row = TrackerRow { session, incarnation, state, since, capacity, kinds, drained, slots, extension };
     if same.is_some_and(|same| same.capacity != row.capacity) {

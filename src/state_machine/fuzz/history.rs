@@ -179,7 +179,7 @@ impl KnownIds {
                 capacity: 1 + u32::from(source.byte()) % CAPACITY_MAX,
                 kinds: source.up_to(2, kind),
                 held_executions: self.executions(source),
-                extension: OnlineExtension { process: u64::from(source.byte() % 3) },
+                extension: online_extension(source.byte()),
             }),
             5..=7 => {
                 Command::Dispatch(Dispatch { session: self.session(source), runs_max: source.byte().into() })
@@ -501,6 +501,16 @@ fn tracker_sample(source: &mut Source<'_>, at: u64) -> TrackerSample {
         identity: identity(source),
         stats: TrackerStats { exe_success: source.number(), ..TrackerStats::default() },
     }
+}
+
+fn online_extension(byte: u8) -> OnlineExtension {
+    let has = |bit: u8| byte & bit != 0;
+    let traits = raftsman_domain::TrackerTraits {
+        excludes_commands: has(32),
+        fixed_identity: has(64),
+        continues_at_most_once: has(128),
+    };
+    OnlineExtension { process: u64::from(byte % 3), traits }
 }
 
 fn group(source: &mut Source<'_>) -> NodeGroup {

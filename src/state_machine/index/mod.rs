@@ -13,7 +13,7 @@ mod ready;
 pub(crate) mod ready_classes;
 pub(crate) mod retained_runs;
 pub mod routes;
-mod trackers;
+pub(crate) mod trackers;
 pub(crate) mod waiting;
 pub(crate) mod workflows;
 pub(crate) mod yielded_keys;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raftsman_domain::{Kind, RunId, Timestamp};
+use raftsman_domain::{AcceptedKinds, Kind, RunId, Timestamp};
 
 use super::ready_classes::ReadyClass;
 use super::routes::RoutedRuns;
@@ -99,8 +99,8 @@ impl ReadyGroup {
 
     /// Returns the plain run of this class that a TaskTracker with these kinds would get first. An empty set means
     /// all kinds.
-    pub fn first(&self, kinds: &BTreeSet<Kind>, class: RunClass) -> Option<&ReadyRank> {
-        let taken = self.ranks(Some(class)).filter(|(kind, _)| kind.is_accepted_by(kinds));
+    pub fn first(&self, kinds: &AcceptedKinds, class: RunClass) -> Option<&ReadyRank> {
+        let taken = self.ranks(Some(class)).filter(|(kind, _)| kinds.contains(kind));
         taken.filter_map(|(_, mut ranks)| ranks.next()).min()
     }
 

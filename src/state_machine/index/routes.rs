@@ -10,7 +10,7 @@ use raftsman_domain::{Identity, Kind, Labels, NodeGroup, Route, SessionId};
 use super::active::Indexes;
 use super::ready::ReadyRank;
 use super::ready_classes::ReadyClass;
-use super::trackers::{Bucket, Member, owner_among};
+use super::trackers::{Audience, Bucket, Member, owner_among};
 use crate::schema::command::RunClass;
 use crate::schema::row::ActiveRun;
 
@@ -76,16 +76,17 @@ impl Indexes {
         matching.max_by_key(|(_, member)| member.weight(bucket)).map(|(identity, _)| identity)
     }
 
-    /// The online, undrained TaskTrackers that offer these labels and accept this kind, sorted by identity.
+    /// The TaskTrackers of the audience that offer these labels and accept this kind, sorted by identity.
     pub(crate) fn matching_trackers(
         &self,
         group: &NodeGroup,
+        audience: Audience,
         kind: Option<&Kind>,
         labels: &Labels,
     ) -> Vec<&Identity> {
         let matches = |member: &Member| kind.is_none_or(|kind| member.accepts(kind)) && member.offers(labels);
-        let available = self.trackers.available(group).into_iter();
-        available.filter(|(_, member)| matches(member)).map(|(identity, _)| identity).collect()
+        let members = self.trackers.of_audience(group, audience).into_iter();
+        members.filter(|(_, member)| matches(member)).map(|(identity, _)| identity).collect()
     }
 
     /// Returns the non-empty queues of routed runs from which the session may take runs: all, or those of one class.

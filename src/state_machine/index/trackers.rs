@@ -23,6 +23,15 @@ impl Bucket {
     }
 }
 
+/// The TaskTrackers among which a fan-out chooses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Audience {
+    /// Those that are online and undrained.
+    Available,
+    /// Also those that have crashed and are expected back, because a broadcast must not succeed without them.
+    Broadcast,
+}
+
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct TrackerIndex {
     groups: BTreeMap<NodeGroup, BTreeMap<Identity, Member>>,
@@ -47,7 +56,16 @@ impl TrackerIndex {
 
     /// The TaskTrackers of a node group that are online and undrained, sorted by identity.
     pub(super) fn available(&self, group: &NodeGroup) -> Vec<(&Identity, &Member)> {
-        self.groups.get(group).into_iter().flatten().filter(|(_, member)| member.is_available()).collect()
+        self.of_audience(group, Audience::Available)
+    }
+
+    /// The TaskTrackers of a node group that belong to the audience, sorted by identity.
+    pub(super) fn of_audience(&self, group: &NodeGroup, audience: Audience) -> Vec<(&Identity, &Member)> {
+        let is_awaited = |member: &Member| {
+            audience == Audience::Broadcast && member.row.as_ref().is_some_and(|row| row.is_expected_back())
+        };
+        let members = self.groups.get(group).into_iter().flatten();
+        members.filter(|(_, member)| member.is_available() || is_awaited(member)).collect()
     }
 
     /// Returns the TaskTrackers, all of which may now accept other kinds.

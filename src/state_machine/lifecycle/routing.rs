@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use raftsman_domain::{Identity, JobSpec, Labels, NodeGroup, RunId, When};
 
 use crate::index::pins::PIN_GRACE;
+use crate::index::trackers::Audience;
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::workflow::control;
 use crate::schema::effect::Effect;
@@ -27,14 +28,18 @@ pub(crate) fn follow_request(change: &Change<'_>, live: &mut ActiveRun, spec: &J
     }
 }
 
-/// Returns the online, undrained TaskTrackers that match the job's labels, pin and kind, sorted by identity. The kind of
+/// Returns the TaskTrackers of the audience that match the job's labels, pin and kind, sorted by identity. The kind of
 /// a workflow does not matter, because only its steps are executed.
-pub(crate) fn eligible_trackers(change: &Change<'_>, spec: &JobSpec) -> Result<Vec<Identity>, BaseError> {
+pub(crate) fn eligible_trackers(
+    change: &Change<'_>,
+    spec: &JobSpec,
+    audience: Audience,
+) -> Result<Vec<Identity>, BaseError> {
     let (route, no_labels) = (spec.extension.route.as_deref(), Labels::new());
     let labels = route.map_or(&no_labels, |route| &route.labels);
     let pin = route.and_then(|route| route.pin.as_ref());
     let kind = (!spec.is_workflow()).then_some(&spec.kind);
-    let matching = change.indexes().matching_trackers(&spec.node_group, kind, labels).into_iter();
+    let matching = change.indexes().matching_trackers(&spec.node_group, audience, kind, labels).into_iter();
     Ok(matching.filter(|identity| pin.is_none_or(|pin| pin == *identity)).cloned().collect())
 }
 
@@ -59,7 +64,8 @@ pub(crate) fn retain_accepting_steps(change: &Change<'_>, workflow: &JobSpec, tr
         }
     }
     if Rule::NestedBroadcastsMatchKinds.applies_at(change.feature_level()) && !kinds.is_empty() {
-        let accepting = |kind| change.indexes().matching_trackers(group, Some(kind), &Labels::new());
+        let accepting =
+            |kind| change.indexes().matching_trackers(group, Audience::Broadcast, Some(kind), &Labels::new());
         let any: BTreeSet<&Identity> = kinds.into_iter().flat_map(accepting).collect();
         for allowed in required.into_iter().map(accepting).map(BTreeSet::from_iter).chain([any]) {
             trackers.retain(|identity| allowed.contains(identity));
@@ -85,6 +91,9 @@ pub(crate) fn give_up_pinned_run(change: &mut Change<'_>, run: RunId) -> Result<
     }
     let (problem, fix) = match change.tracker(&live.node_group, pin)? {
         None => ("has been unknown", "start it"),
+        Some(row) if row.is_expected_back() => {
+            ("has been offline", "start it, or drain it if it is gone for good,")
+        }
         Some(row) if !row.is_online() => ("has been offline", "start it"),
         Some(row) if row.drained.is_some() => ("has been drained", "undrain it"),
         Some(_) => ("has not matched the run's kind and labels", "restore them"),

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use raftsman_domain::extension::extension;
 use raftsman_domain::{
-    AlarmTarget, CalendarName, ErrorOrigin, Millis, NodeGroup, Position, Route, RunId, RunOverrides,
-    SecretParams, ShiftProgress, TaskId, Timestamp,
+    AlarmTarget, CalendarName, ErrorOrigin, ExecutionId, Millis, NodeGroup, Position, Route, RunId,
+    RunOverrides, SecretParams, ShiftProgress, TaskId, Timestamp, TrackerTraits,
 };
 
 use super::alarm_delivery::{AlarmOccasion, DeliveryState, Incident, MergedOccasions};
@@ -243,6 +243,8 @@ extension! {
     pub struct OnlineExtension {
         /// The number that the TaskTrackers of one process share. With 0, a TaskTracker that keeps its session keeps its number.
         [tag 120, level 19] process: u64 = 0,
+        /// Without any, a TaskTracker that keeps its session keeps its traits.
+        [tag 190, level 20] traits: TrackerTraits = TrackerTraits::NONE,
     }
 }
 
@@ -255,6 +257,10 @@ extension! {
         [tag 121, level 19] holds_since: Option<Timestamp> = None,
         /// When an execution of another TaskTracker of its process was last reclaimed while this one had executions.
         [tag 122, level 19] neighbour_lost: Option<Timestamp> = None,
+        [tag 190, level 20] traits: TrackerTraits = TrackerTraits::NONE,
+        /// The at-most-once executions that were reclaimed when it went silent, and that it may still be running. The next session
+        /// keeps those that its hello lists.
+        [tag 191, level 20] lost_executions: Vec<(ExecutionId, RunId)> = Vec::new(),
     }
 }
 

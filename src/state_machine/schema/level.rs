@@ -156,6 +156,11 @@ pub enum Rule {
     SchedulesReportNewCauses,
     /// Each gap in a run's output has its own marker, at the place of the missing lines.
     LogGapsAreMarkedInPlace,
+
+    // The rules from here on belong to level 20.
+    /// A TaskTracker's traits are stored. They keep commands away from it, keep it in broadcasts after a crash, and let its late
+    /// success dismiss an at-most-once run.
+    TrackersDeclareTraits,
 }
 
 impl Rule {
@@ -167,7 +172,9 @@ impl Rule {
     /// The feature level that introduces the rule.
     pub const fn level(self) -> u32 {
         // The variants are in the order of their levels.
-        if self as u32 >= Rule::SubmitsFollowCancelledJobs as u32 {
+        if self as u32 >= Rule::TrackersDeclareTraits as u32 {
+            V0_2_0
+        } else if self as u32 >= Rule::SubmitsFollowCancelledJobs as u32 {
             V0_1_3
         } else if self as u32 >= Rule::FailuresGroupByOrigin as u32 {
             URL_JOBS

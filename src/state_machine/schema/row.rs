@@ -896,7 +896,15 @@ impl TrackerRow {
     pub fn accepts(&self, kind: &Kind, feature_level: u32) -> bool {
         let must_be_named =
             kind.is_http() && super::level::Rule::RequestsNeedTheirOwnWorker.applies_at(feature_level);
-        self.kinds.contains(kind) || (self.kinds.is_empty() && !must_be_named)
+        let is_offered = self.kinds.contains(kind) || (self.kinds.is_empty() && !must_be_named);
+        is_offered && !self.extension.traits.excludes(kind)
+    }
+
+    /// Whether the TaskTracker was lost without leaving, and will return under its identity. A drain writes it off.
+    pub fn is_expected_back(&self) -> bool {
+        self.state == TrackerState::Offline(OfflineReason::Silent)
+            && self.extension.traits.fixed_identity
+            && self.drained.is_none()
     }
 
     pub fn is_online(&self) -> bool {

@@ -323,6 +323,47 @@ fn broadcast_survives_a_restart_and_reports_the_tasktracker_that_disappeared() {
 }
 
 #[test]
+fn broadcast_includes_a_crashed_tasktracker_with_a_fixed_identity_until_it_is_drained() {
+    let mut it = Fixture::new();
+    for (name, fixed_identity) in [("online", true), ("crashed", true), ("left", true), ("generated", false)]
+    {
+        let traits = raftsman_domain::TrackerTraits { fixed_identity, ..Default::default() };
+        it.run(Command::TrackerOnline(TrackerOnline {
+            node_group: group(),
+            identity: identity(name),
+            incarnation: 1,
+            capacity: 9,
+            kinds: Vec::new(),
+            held_executions: Vec::new(),
+            extension: crate::schema::extension::OnlineExtension { process: 0, traits },
+        }));
+    }
+    it.stop_tracker("crashed");
+    it.stop_tracker("generated");
+    let session = it.names.sessions["left"];
+    it.run(Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Left }));
+
+    let root = it.submit_batch([fanned_out(FanOut::of(Children::Broadcast))]);
+    assert_eq!(it.work("online").len(), 1);
+    let lost = it.only_ready_run();
+    it.tick_after(MINUTE);
+    assert!(it.history(lost).unwrap().error.contains("TaskTracker crashed, which has been offline"));
+    assert_eq!(it.history(root).unwrap().final_state, FinalState::Dead);
+
+    let (by, reason) = (String::new(), String::new());
+    it.run(Command::Drain(Drain {
+        node_group: group(),
+        identity: identity("crashed"),
+        by,
+        reason,
+        leave: false,
+    }));
+    let root = it.submit_batch([fanned_out(FanOut::of(Children::Broadcast))]);
+    it.work("online");
+    assert_eq!(it.history(root).unwrap().final_state, FinalState::Succeeded);
+}
+
+#[test]
 fn rolling_broadcast_does_not_wait_again_for_a_tasktracker_that_was_drained_long_ago() {
     let mut it = Fixture::new();
     it.start_tracker("w1", Labels::new());

@@ -426,6 +426,13 @@ impl<'a> CommandParser<'a> {
     }
 
     fn online(&self) -> TrackerOnline {
+        let has =
+            |name: &str| self.option("traits").is_some_and(|traits| traits.split(',').any(|it| it == name));
+        let traits = raftsman_domain::TrackerTraits {
+            excludes_commands: has("no-commands"),
+            fixed_identity: has("fixed"),
+            continues_at_most_once: has("continues"),
+        };
         TrackerOnline {
             node_group: NodeGroup::new(self.get(2)).unwrap(),
             identity: Identity::new(self.get(1)).unwrap(),
@@ -433,7 +440,7 @@ impl<'a> CommandParser<'a> {
             capacity: parse(self.get(3)),
             kinds: list(self.option("kinds").unwrap_or_default()),
             held_executions: list(self.option("holds").unwrap_or_default()),
-            extension: OnlineExtension { process: self.number("process").unwrap_or(0) },
+            extension: OnlineExtension { process: self.number("process").unwrap_or(0), traits },
         }
     }
 

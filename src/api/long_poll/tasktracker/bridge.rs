@@ -66,6 +66,9 @@ impl SessionBridge {
             running: poll.running.clone(),
             owed: poll.owed.clone(),
             draining: poll.draining,
+            excludes_commands: poll.excludes_commands,
+            fixed_identity: poll.fixed_identity,
+            continues_at_most_once: poll.continues_at_most_once,
             ..pb::Hello::default()
         };
         let (send, requests) = mpsc::channel(QUEUED_MESSAGES_MAX);

@@ -7,7 +7,7 @@
 
 use raftsman_domain::{
     Action, Actor, ExecutionId, JobPatch, JobSpec, JobType, Kind, Millis, MisfirePolicy, Principal, RunId,
-    Schedule, SchedulePatch,
+    Schedule, SchedulePatch, TrackerTraits,
 };
 use raftsman_domain::{Backoff, DstRule, OnConflict, RepeatSchedule};
 use raftsman_protocol::{pb, timestamp};
@@ -288,12 +288,16 @@ pub(super) fn retry(args: &Retry) -> Value {
 }
 
 pub(super) fn tracker_online(online: &TrackerOnline) -> Value {
-    json!({
+    let mut json = json!({
         "node_group": text(&online.node_group), "identity": text(&online.identity),
         "start": online.incarnation.to_string(), "capacity": online.capacity,
         "kinds": online.kinds.iter().map(Kind::to_string).collect::<Vec<_>>(),
         "holds": executions(&online.held_executions),
-    })
+    });
+    if online.extension.traits != TrackerTraits::NONE {
+        json["traits"] = json!(online.extension.traits);
+    }
+    json
 }
 
 fn actor(actor: &Actor) -> Value {

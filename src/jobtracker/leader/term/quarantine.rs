@@ -9,9 +9,9 @@
 //! Below feature level 7, a dispatch cannot skip a suspect. The leader then dispatches up to the first
 //! suspect, one command at a time, and every TaskTracker may be quarantined.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use raftsman_domain::{Kind, NodeGroup, SessionId};
+use raftsman_domain::{AcceptedKinds, NodeGroup, SessionId};
 use raftsman_state_machine::schema::command::{Dispatch, DispatchOnly, RunClass};
 use raftsman_state_machine::{Command, ReadyGroup, ReadyRank, StateMachine};
 
@@ -35,13 +35,13 @@ impl LeaderState {
             return None;
         }
         let (roster, indexes) = (self.dispatcher.roster(), machine.tables().indexes());
-        let has_room = |kinds: &BTreeSet<Kind>| {
+        let has_room = |kinds: &AcceptedKinds| {
             let pool: Vec<SessionId> = roster.pool(group, kinds).collect();
             let quarantined = pool.iter().filter(|session| indexes.has_suspect(**session)).count();
             quarantined < (pool.len() / QUARANTINE_SHARE).max(1)
         };
         // The first plain runs are the same for a whole pool. The first routed and gated runs depend on the session.
-        let first_plain = |kinds: &BTreeSet<Kind>| {
+        let first_plain = |kinds: &AcceptedKinds| {
             let first = |class| ready.first(kinds, class).copied();
             has_room(kinds).then(|| (first(RunClass::SuspectedPoison), first(RunClass::Ordinary)))
         };

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use raftsman_dispatch::{Roster, accepts_kind};
+use raftsman_dispatch::Roster;
 use raftsman_domain::{NodeGroup, SessionId};
 use raftsman_state_machine::StateMachine;
 use raftsman_state_machine::schema::command::RunClass;
@@ -62,7 +62,7 @@ fn is_only_worker(machine: &StateMachine, roster: &Roster, group: &NodeGroup, se
         let Ok(Some(run)) = tables.active_run(run) else { return false };
         let can_take = |session: SessionId| {
             indexes.slots(session) > 0
-                && roster.kinds_of(session).is_some_and(|kinds| accepts_kind(kinds, &run.kind))
+                && roster.kinds_of(session).is_some_and(|kinds| kinds.contains(&run.kind))
                 && indexes.may_execute(session, &run)
         };
         can_take(session)

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use raftsman_dispatch::recovery::{executions_of, is_stopped};
 use raftsman_dispatch::{Attachment, Event};
-use raftsman_domain::{ExecutionId, Labels, Millis, SessionId};
+use raftsman_domain::{AcceptedKinds, ExecutionId, Labels, Millis, RunId, SessionId, TrackerTraits};
 use raftsman_fault_injection::failpoint::failpoint;
 use raftsman_state_machine::schema::command::{
     BizLog, Complete, Completion, ExecutionLines, OfflineReason, Reclaim, ReclaimReason, Return, Stats,
@@ -45,6 +45,8 @@ pub(super) struct OpenStream {
     pub(super) outbox: Outbox,
     /// The at-most-once executions that were pushed on this stream, and that no heartbeat has listed yet.
     pub(super) unconfirmed: BTreeSet<ExecutionId>,
+    /// The at-most-once executions that the TaskTracker still runs although they were reclaimed.
+    pub(super) continuing: Vec<(ExecutionId, RunId)>,
 }
 
 /// A message with more bytes of results is split into several commands: replicas reject a command above 16 MiB.
@@ -54,6 +56,7 @@ impl LeaderState {
     /// Proposes the command that opens or resumes a session.
     pub(super) fn propose_online(&mut self, pending: PendingSession) {
         let hello = &pending.hello;
+        let traits = if self.stores_traits() { hello.traits } else { TrackerTraits::NONE };
         let online = TrackerOnline {
             node_group: hello.node_group.clone(),
             identity: hello.identity.clone(),
@@ -61,7 +64,7 @@ impl LeaderState {
             capacity: hello.capacity,
             kinds: hello.kinds.iter().cloned().collect(),
             held_executions: hello.running.union(&hello.unacknowledged).copied().collect(),
-            extension: OnlineExtension { process: hello.process },
+            extension: OnlineExtension { process: hello.process, traits },
         };
         let command = online_command(online, Some(&hello.labels));
         self.queues.push(AdmissionQueue::Completion, command, Origin::Hello(Box::new(pending)));
@@ -99,6 +102,7 @@ impl LeaderState {
             FromTracker::BizLogs(lines) => self.queue_biz_logs(session, lines, permit),
             FromTracker::Heartbeat { sequence, running } => {
                 self.confirm_deliveries(session, &running);
+                self.stop_unwanted_executions(session, &running)?;
                 if sequence.is_multiple_of(RECONCILE_EVERY) {
                     self.reconcile(session, &running)?;
                 }
@@ -330,6 +334,7 @@ impl LeaderState {
     fn close_stream(&mut self, session: SessionId) -> Option<OpenStream> {
         let stream = self.streams.remove(&session)?;
         self.by_stream.remove(&stream.number);
+        self.ignored_traits.remove(&session);
         Some(stream)
     }
 
@@ -364,7 +369,14 @@ impl LeaderState {
         let machine = machine.read();
         let held: BTreeSet<ExecutionId> = hello.running.union(&hello.unacknowledged).copied().collect();
         send(&outbox, ToTracker::Welcome { session, term: self.term });
+        let (mut traits, mut continuing) = (TrackerTraits::NONE, Vec::new());
         if let Some(row) = machine.tables().tracker_row(&hello.node_group, &hello.identity)? {
+            traits = row.extension.traits;
+            for &(execution, run) in &row.extension.lost_executions {
+                if hello.running.contains(&execution) && machine.tables().may_continue(run, execution)? {
+                    continuing.push((execution, run));
+                }
+            }
             // A welcome resets earlier overrides, so only the active ones need to be sent.
             let [drain, resize] = override_messages(&row);
             if row.drained.is_some() {
@@ -382,6 +394,7 @@ impl LeaderState {
                 Some((run, holder)) if holder == session => is_stopped(&machine, run)?
                     .then(|| machine.tables().stop_reason(run, *execution))
                     .transpose()?,
+                None if continuing.iter().any(|(id, _)| id == execution) => None,
                 Some(_) | None => Some("reclaimed".to_owned()),
             };
             if let Some(reason) = reason {
@@ -409,7 +422,7 @@ impl LeaderState {
         let attached = Attachment {
             stream,
             node_group: hello.node_group.clone(),
-            kinds: hello.kinds,
+            kinds: AcceptedKinds::new(hello.kinds, traits),
             capacity: hello.capacity,
         };
         self.dispatcher.step(now, Event::Attached { session, attached, executing });
@@ -426,9 +439,13 @@ impl LeaderState {
                 stream_number: hello.stream_number,
                 outbox,
                 unconfirmed: BTreeSet::new(),
+                continuing,
             },
         );
         self.by_stream.insert(stream, session);
+        if hello.traits != traits {
+            self.ignored_traits.insert(session);
+        }
         drop(machine);
         self.propose_stopping(TrackerStopping { session, stopping: hello.draining });
         self.dirty.insert(hello.node_group);

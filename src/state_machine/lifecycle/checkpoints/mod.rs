@@ -8,6 +8,7 @@ pub(crate) mod changed_input;
 pub(crate) mod concurrent_waits;
 pub(crate) mod deadlines;
 pub(crate) mod inheritance;
+pub(crate) mod lost_executions;
 pub(crate) mod parking;
 pub(crate) mod review;
 pub(crate) mod signal_reports;

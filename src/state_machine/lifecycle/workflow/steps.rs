@@ -11,6 +11,7 @@ use super::budget::Budget;
 use super::control::Control;
 use super::data_flow::NotStarted;
 use super::{graph_edits, tree_full_error};
+use crate::index::trackers::Audience;
 use crate::lifecycle::{gates, revision, routing};
 use crate::schema::level;
 use crate::schema::row::ActiveRun;
@@ -180,9 +181,9 @@ impl Progress<'_> {
         budget: &mut Budget,
     ) -> Result<Result<(), String>, BaseError> {
         let step = &self.definition.steps[position];
-        let eligible = |change: &Change<'_>| {
+        let eligible = |change: &Change<'_>, audience: Audience| {
             let template = step.child_spec(&*self.parent_spec(change)?, change.now());
-            routing::eligible_trackers(change, &template)
+            routing::eligible_trackers(change, &template, audience)
         };
         let (mut batch, mut pins) = (None, Vec::new());
         let total = match &step.fan_out.children {
@@ -194,9 +195,9 @@ impl Progress<'_> {
                 batch = self.row.returned.map(|items| items.id);
                 self.row.returned.map_or(0, |items| items.count as usize)
             }
-            Children::AutoShards => eligible(change)?.len().max(1),
+            Children::AutoShards => eligible(change, Audience::Available)?.len().max(1),
             Children::Broadcast => {
-                pins = eligible(change)?;
+                pins = eligible(change, Audience::Broadcast)?;
                 if step.workflow.is_some() {
                     let group = step.child_spec(&*self.parent_spec(change)?, change.now());
                     routing::retain_accepting_steps(change, &group, &mut pins);

@@ -46,7 +46,7 @@ fn process_has_its_released_bytes() {
         capacity: 4,
         kinds: Vec::new(),
         held_executions: Vec::new(),
-        extension: OnlineExtension { process: 5 },
+        extension: OnlineExtension { process: 5, ..OnlineExtension::default() },
     };
     let labelled = TrackerOnlineWith { online: online.clone(), labels: [("a".into(), "b".into())].into() };
     let mut bytes = String::new();
@@ -67,7 +67,12 @@ fn process_has_its_released_bytes() {
         kinds: Vec::new(),
         drained: None,
         slots: None,
-        extension: TrackerExtension { process: 5, holds_since, neighbour_lost },
+        extension: TrackerExtension {
+            process: 5,
+            holds_since,
+            neighbour_lost,
+            ..TrackerExtension::default()
+        },
     }));
     assert_eq!(decode_row(encode_row(&row)).as_ref(), Ok(&row));
     expect!["ff03000000780500060108000000000000000167017701040000 ff0300000078050044010d0000000000000001670177010400000101610162 ff0900000078057901087a0109000b0108000000000000000701000204000000"].assert_eq(&format!("{bytes}{:x}", encode_row(&row)));

@@ -86,7 +86,10 @@ impl Cluster {
             capacity: SLOTS,
             kinds,
             held_executions: Vec::new(),
-            extension: OnlineExtension { process: self.machine.applied_index() },
+            extension: OnlineExtension {
+                process: self.machine.applied_index(),
+                ..OnlineExtension::default()
+            },
         };
         let reply = self.apply(Command::TrackerOnlineWith(TrackerOnlineWith { online, labels }));
         let Reply::Online(session) = reply else { panic!("{reply:?}") };

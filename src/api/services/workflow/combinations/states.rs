@@ -173,7 +173,10 @@ impl Cluster {
                 capacity: 1,
                 kinds: Vec::new(),
                 held_executions: Vec::new(),
-                extension: OnlineExtension { process: worker.extension.process },
+                extension: OnlineExtension {
+                    process: worker.extension.process,
+                    traits: worker.extension.traits,
+                },
             }));
             let Reply::Online(session) = reply else { panic!("{reply:?}") };
             self.apply(Command::Dispatch(Dispatch { session, runs_max: 1 }));
