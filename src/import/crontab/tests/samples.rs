@@ -58,7 +58,7 @@ RANDOM_DELAY=30
 -01 * * * * root run-parts /etc/cron.hourly
 RANDOM_DELAY=0
 7~7 4 * * * root -n updatedb
-", &["admin/run-parts 01 * * * * UTC NOT_CARRIED", "admin/updatedb 7 4 * * * UTC CRON_AS_IT_RAN"]),
+", &["admin/run-parts 01 * * * * UTC", "admin/updatedb 7 4 * * * UTC CRON_AS_IT_RAN"]),
     ("time zones", USER, "\
 TZ=Europe/Paris
 0 9 * * * paris
