@@ -29,6 +29,7 @@ from suite.mutants import MUTANTS, Mutant
 from suite.origin_cases import origin_cases
 from suite.runner import STEP_TIMEOUT, Failure, run_case
 from suite.sample_cases import sample_cases
+from suite.stop_cases import stop_cases
 from suite.worker_cases import worker_cases
 
 # Generated cases mostly wait for stalls and backoff. Stories are short, so starting their drivers is a larger share of their time.
@@ -38,7 +39,8 @@ QUICK_CASES = {"client meets faults on submit", "worker meets faults on poll", "
                "worker meets faults on write_checkpoint", "listener meets faults on feedback", "health from startup to drain",
                "checkpoint loop sees SIGTERM", "error origin names the application", "samples count each outcome",
                "last log lines travel with the result", "last log lines that fail in a result are sent separately",
-               "last log lines that a proxy rejects do not hold back the result"}
+               "last log lines that a proxy rejects do not hold back the result",
+               "checkpoint mark precedes an at-most-once function", *(case.name for case in stop_cases())}
 DURATIONS = Durations()
 
 
@@ -107,7 +109,7 @@ def check(sdk: Sdk, *, is_quick: bool) -> bool:
 
 def all_cases(sdk: Sdk) -> list[Case]:
     generated = [*health_cases(), *worker_cases(sdk), *checkpoint_cases(sdk), *origin_cases(sdk), *sample_cases(), *line_cases(),
-                 *client_cases(sdk)]
+                 *client_cases(sdk), *stop_cases()]
     return [*generated, *stories()]
 
 

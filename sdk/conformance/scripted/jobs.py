@@ -170,6 +170,16 @@ class Jobs:
         job.execution, job.state = execution, "EXECUTING"
         return execution
 
+    def dispatch_again(self, changes: Json) -> Execution:
+        """Takes a run from a TaskTracker that has lost its lease, changes its job, and gives it to the same TaskTracker."""
+        job = self.find_task({"task_id": changes["task_id"]})
+        assert job.execution is not None
+        tracker = job.execution.tracker
+        self.requeue(job, counts_as_attempt=True)
+        job.spec.update(changes)
+        job.payload = payload_of(job.spec)
+        return self.dispatch(job, tracker)
+
     def requeue(self, job: Job, counts_as_attempt: bool) -> None:
         """Makes a returned or lost run ready again."""
         job.execution, job.state = None, "CANCELLED" if job.cancelled else "READY"

@@ -71,8 +71,9 @@ class Session:
             update = self.poll()
 
     def poll(self) -> Json:
+        traits = {name: self.hello.get(name) for name in ("continues_at_most_once", "excludes_commands", "fixed_identity")}
         return self.call("poll", {"capacity": self.hello["capacity"], "kinds": self.hello.get("kinds", []), "running": sorted(self.held),
-                                  "draining": self.draining, "process_number": self.hello.get("process_number")})
+                                  "draining": self.draining, "process_number": self.hello.get("process_number"), **traits})
 
     def call(self, call: str, request: Json) -> Json:
         return self.stream.call(call, {**self.sender, **request})

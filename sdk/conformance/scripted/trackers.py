@@ -130,7 +130,7 @@ class Trackers:
         for _, execution in self.executions_of(request["identity"]):
             if execution.stop and execution.id in request.get("running", []):
                 execution.stop_sent = True
-                messages.append({"execution": execution.id, "reason": execution.stop, "grace": "10s"})
+                messages.append({"execution": execution.id, "reason": execution.stop, "grace": self.limits["terminate_grace"]})
         return messages
 
     def complete(self, request: Json) -> Json:

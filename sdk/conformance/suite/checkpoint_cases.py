@@ -40,13 +40,14 @@ def checkpoint_cases(sdk: Sdk) -> Iterator[Case]:
     yield worker_case(f"worker meets faults on {READ}", [retried_read(fault) for fault in faults], CONNECT)
     parts = [*caching(), *commits(), *endings(), *unfinished_work(), *nested_retries(), *rejections(), *map(retried_signal, FURTHER_FAULTS),
              *races()]
-    # The job is not defined as at most once, so the setting must cause no request.
-    yield worker_case("checkpoint requests", parts, [start_worker(enforce_at_most_once=True), READY], totals=NEVER_LEAVES)
+    yield worker_case("checkpoint requests", parts, [start_worker(), READY], totals=NEVER_LEAVES)
     for cause, drain in DRAINS.items():
         yield worker_case(f"checkpoint loop sees {cause}", [drained_loop(drain)], [start_worker(), READY],
                           totals=[{"output": {"event": "asked_to_stop"}, "times": 0}])
     yield worker_case("checkpoint mark precedes an at-most-once function", list(enforced_marks()),
-                      [start_worker(at_most_once=True, enforce_at_most_once=True), READY], totals=NEVER_LEAVES)
+                      [start_worker(at_most_once=True), READY], totals=NEVER_LEAVES)
+    yield worker_case("checkpoint mark can be turned off", [Part("", [*start_job("unmarked"), *FINISH, requests(WRITE, 0)])],
+                      [start_worker(at_most_once=True, enforce_at_most_once=False), READY])
 
 
 def retried_write(fault: str) -> Part:
@@ -96,11 +97,6 @@ def commits() -> Iterator[Part]:
 
 
 def endings() -> Iterator[Part]:
-    pause = {"op": "until_ending", "name": ""}
-    yield Part("write is retried after a stop", [
-        *start_job("stopped"), inject("OUTCOME_UNKNOWN", WRITE), script({**once("a"), "calls": [pause]}),
-        {"expect": {"event": "effect", "execution": "$e"}}, send("terminate", call=1, job_id="$last_job", run_id="$last_run", reason="too old"),
-        {"expect": {"answer": 1, "outcome": "REQUESTED"}}, called("once"), end_job(), delivered("completed", execution="$e")])
     # The request of the `receive` keeps failing, so that it is certain to be open when the job returns.
     race = {"op": "parallel", "until": "started", "branches": [[{"op": "receive", "signal": "paid"}]]}
     yield Part("receive that loses to a timer", [
@@ -176,10 +172,9 @@ def enforced_marks() -> Iterator[Part]:
     def has_not_begun(task_id: str) -> Json:
         return {"expect_no": {"event": "began", "task_id": task_id}}
 
-    no_warning = {"expect_total": {"request": {"call": "line", "execution": "$e"}, "times": 0}}
     yield Part("function waits for the commit", [
         inject("OUTCOME_UNKNOWN", WRITE, times="always"), submit("waiting"), resent("at_most_once"), has_not_begun("waiting"), CLEAR_FAULTS,
-        {"expect": {"event": "began", "task_id": "waiting", "execution": "$e"}}, delivered(WRITE, at_most_once=True), *FINISH, no_warning])
+        {"expect": {"event": "began", "task_id": "waiting", "execution": "$e"}}, delivered(WRITE, at_most_once=True), *FINISH])
     yield Part("rejected mark prevents the function", [
         inject("CHECKPOINT_REJECTED", WRITE, times="always"), submit("rejected"), delivered("completed", action="EXECUTE_FAILED"),
         has_not_begun("rejected")])

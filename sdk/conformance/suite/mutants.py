@@ -10,6 +10,8 @@ from proxy.faults import FAULTS
 from proxy.injector import Injection
 from scripted.values import Json, to_base64
 
+from .checkpoint_cases import STORED_VALUE
+
 # Most mutants are detected by a step that times out, so that step has a short timeout. A slow host cannot make it pass.
 MUTANT_TIMEOUT = 8.0
 _keys = itertools.count(1)
@@ -46,6 +48,12 @@ class Mutant:
                 return {**request, "reason": "NO_SLOT"}
             case "turns a success into a failure", "complete":
                 return {**request, "results": [{**result, "action": "EXECUTE_EXCEPTION"} for result in request["results"]]}
+            case "succeeds after a stop", "complete":
+                return {**request, "results": [{**result, "action": "EXECUTE_SUCCESS"} for result in request["results"]]}
+            case "stores the cursor of an unfinished row", "write_checkpoint" if "cursor" in request:
+                return {**request, "cursor": {**request["cursor"], "value_base64": STORED_VALUE}}
+            case "does not announce its traits", "poll":
+                return {**request, "fixed_identity": False, "excludes_commands": False}
         return request
 
     def response(self, response: Json) -> Json:
@@ -56,7 +64,21 @@ class Mutant:
         dropped = {"ignores the run timeout": "run_timeout", "drops the trace context": "trace"}.get(self.bug)
         if dropped and "jobs" in response:
             return {**response, "jobs": [{name: job[name] for name in job if name != dropped} for job in response["jobs"]]}
+        if "jobs" in response:
+            return {**response, "jobs": [self.push(job) for job in response["jobs"]]}
         return response
+
+    def push(self, job: Json) -> Json:
+        match self.bug:
+            case "stops an at-most-once job with its lease":
+                return {**job, "at_most_once": False}
+            case "does not enforce a declaration":
+                return {**job, "at_most_once": True}
+            case "does not recognise a run that returns":
+                return {**job, "run_id": f"{job['job_id']}/{job['attempt']}"}
+            case "reuses a result for another payload":
+                return {**job, "payload": b""}
+        return job
 
     def injection(self, injection: Injection) -> Injection:
         match self.bug:
@@ -76,6 +98,12 @@ class Mutant:
                 return [{**line, "fencing_token": str(int(float(line["fencing_token"])))}]
             case "fails liveness when it is not ready", None if "live" in line:
                 return [{**line, "live": line["ready"]}]
+            case "starts a once after a stop", "caught" if line.get("name") == "next":
+                return [{**line, "event": "effect"}]
+            case "ignores the cleanup marker of a save", "called" if line.get("name") == "marked":
+                return [{**line, "event": "caught"}]
+            case "stops a marked job with its lease", "called":
+                return [line, {"event": "asked_to_stop", "execution": line["execution"]}]
         return [line]
 
     def after_kill(self, results_dir: str) -> None:
@@ -103,4 +131,17 @@ MUTANTS = [
     Mutant("treats every fault as final", "client meets faults on submit", "INVALID_ARGUMENT"),
     Mutant("never meets the fault", "short outage does not affect running jobs", "only 0 times", "clear_faults"),
     Mutant("fails liveness when it is not ready", "health from startup to drain", '"live": false'),
+    Mutant("succeeds after a stop", "stops: checkpoint programs meet a timeout", "EXECUTE_SUCCESS"),
+    Mutant("starts a once after a stop", "stops: checkpoint programs meet a cancel", '"event": "effect", "name": "next"}, "times": 0'),
+    Mutant("stores the cursor of an unfinished row", "stops: checkpoint programs meet a drain", f'"{STORED_VALUE}"}}}}, "times": 0'),
+    Mutant("returns interrupted jobs with a wrong reason", "stops: checkpoint programs meet a lost lease", "INTERRUPTED"),
+    Mutant("ignores the cleanup marker of a save", "stops: checkpoints after a cancel", '"name": "marked"}}'),
+    Mutant("turns a success into a failure", "stops: job that was never told succeeds", "EXECUTE_SUCCESS"),
+    Mutant("stops an at-most-once job with its lease", "stops: lost lease spares an at-most-once job", "expect_no"),
+    Mutant("stops a marked job with its lease", "stops: lost lease spares a job with a checkpoint mark", "expect_no"),
+    Mutant("does not recognise a run that returns", "stops: run does not start beside itself", "_again"),
+    Mutant("reuses a result for another payload", "stops: run does not start beside itself", "$payload_again"),
+    Mutant("does not announce its traits", "stops: traits of a worker that names its kinds and identity", "continues_at_most_once"),
+    Mutant("does not announce its traits", "stops: traits of a worker that names no kinds or identity", "continues_at_most_once"),
+    Mutant("does not enforce a declaration", "checkpoint mark precedes an at-most-once function", "write_checkpoint"),
 ]

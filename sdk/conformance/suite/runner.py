@@ -94,7 +94,7 @@ class Runner:
         self.dns = FakeDns(folder) if case.has_host_names else None
         if self.dns:
             self.cluster.addresses = [f"n{node}.test:{listener.port}" for node, listener in enumerate(self.listeners, 1)]
-        self.variables: Json = {"dir": str(folder / "results"), "token_file": str(self.token_file)}
+        self.variables: Json = {"dir": str(folder / "results"), "file": str(folder / "released"), "token_file": str(self.token_file)}
         self.drivers: list[Driver] = []
         self.part: Part | None = None
         # The indexes of the driver's lines that a step has matched.
@@ -249,6 +249,10 @@ class Runner:
             if time.monotonic() > deadline:
                 raise Violation(f"the health is still {excerpt([health])}")
             time.sleep(CHECK_INTERVAL)
+
+    def do_release(self, file: str) -> None:
+        """Creates the file for which a script's `hold` waits."""
+        Path(file).touch()
 
     def do_signal(self, name: str) -> None:
         self.driver.signal(name)
@@ -412,6 +416,10 @@ class Runner:
                     self.variables.update(last_job=job_id, last_run=job.run_id)
                     if action == "submit_finished":
                         job.state, job.result = "SUCCEEDED", job.payload
+                case "cancel":
+                    cluster.jobs.cancel({"job_id": cluster.jobs.find_task({"task_id": value}).job_id})
+                case "dispatch_again":
+                    self.variables[f"{value['task_id']}_again"] = cluster.jobs.dispatch_again(value).id
                 case "redeliver":
                     cluster.trackers.redelivered.add(value)
                 case "redeliver_feedback":

@@ -1,7 +1,8 @@
 """Stops a job of sequential and concurrent `once` calls at every point, for each cause of a stop.
 
 Each branch of the job pauses before or inside one of its calls until the execution is ending. No later call may then start its function,
-and every function that has started must be stored, which is what keeps the next execution from repeating it.
+and every function that has started must be stored, which is what keeps the next execution from repeating it. The exception is a function
+that has seen the stop: it may have left its work unfinished, so it must not be stored.
 """
 
 from __future__ import annotations
@@ -78,6 +79,9 @@ class Point:
         earlier = itertools.chain.from_iterable(STAGES[:self.stage])
         return set().union(*earlier, *(names[:(at + 1) // 2] for names, at in zip(STAGES[self.stage], self.positions, strict=True)))
 
+    def paused_calls(self) -> set[str]:
+        return {names[at // 2] for names, at in zip(STAGES[self.stage], self.positions, strict=True) if at % 2}
+
     def calls(self, cause: str) -> list[Json]:
         calls: list[Json] = []
         for number, stage in enumerate(STAGES):
@@ -137,8 +141,12 @@ def check(open_host: Callable[[dict[str, str], Path], Host], cause: str, environ
             effects = {line.removeprefix("effect ") for line in host.trace(point.name) if line.startswith("effect ")}
             if late := effects - point.allowed_effects():
                 problems.append(f"{point.name}: {sorted(late)} started after the stop")
+            # The pause of a shell job does not look for the stop.
+            told = point.paused_calls() if isinstance(host, DriverHost) and cause != "failure" else set()
+            if unfinished := told & stored:
+                problems.append(f"{point.name}: {sorted(unfinished)} was stored although it had seen the stop")
             # A busy host can use up the short grace period of a drain, after which a result may be lost.
-            if (lost := effects - stored) and ends[point] < grace_end_ms:
+            if (lost := effects - told - stored) and ends[point] < grace_end_ms:
                 problems.append(f"{point.name}: {sorted(lost)} would repeat")
         assert not problems, f"{len(problems)} problems at {len(jobs)} points: {'; '.join(problems)}"
 

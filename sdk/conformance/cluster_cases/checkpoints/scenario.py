@@ -31,8 +31,6 @@ WRITERS = 20
 CHARACTERS_SHOWN = 1500
 # After five seconds without a checkpoint call, an SDK parks the run for the waits that are still open.
 IDLE_SECONDS = 6.5
-# In these SDKs, `save` reports a stop without any exemption. Their released programs rely on that to end their loops.
-SDKS_WITHOUT_EXEMPT_SAVES = ("go", "typescript")
 
 
 @dataclass
@@ -58,8 +56,7 @@ class Scenario:
         # A codec may add two quotes to a text.
         self.variables: Json = {**setting.sizes, "group": worker.group, "task": task_id, "file": str(setting.folder / task_id),
                                 "large": "x" * (VALUE_BYTES_MAX - 2), "oversized": "x" * (VALUE_BYTES_MAX + 1), "long_name": "n" * 129,
-                                "tomorrow_ms": int(time.time() + 86_400) * 1000 + 250,
-                                "exempt_save": "caught save" if worker.sdk.name in SDKS_WITHOUT_EXEMPT_SAVES else "save"}
+                                "tomorrow_ms": int(time.time() + 86_400) * 1000 + 250}
 
     def run(self, rule: Json) -> None:
         try:
