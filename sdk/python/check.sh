@@ -9,7 +9,7 @@ PYTHON=${PYTHON:-python3}
 PACKAGES=(pytest==8.4.2 pytest-timeout==2.4.0 pydantic==2.12.5 django==4.2.30 pytest-xdist==3.8.0 mypy==1.19.1 opentelemetry-sdk==1.41.1
     sentry-sdk==3.1.0)
 QUICK_TESTS=(tests/test_{gates_cluster,workflows_cluster,checkpoints,gates,middleware,receive_any,recording,secrets,stops,values,workflows}.py
-    tests/values)
+    tests/test_stopped_loops.py tests/values)
 RAFTSMAN_BINARY=$(command -v "${RAFTSMAN_BINARY:-raftsman}") || { echo "which raftsman? name it in RAFTSMAN_BINARY"; exit 1; }
 RAFTSMAN_BINARY=$(realpath "$RAFTSMAN_BINARY")
 version=$("$PYTHON" -c 'import sys; print("%d.%d" % sys.version_info[:2])')

@@ -13,7 +13,7 @@ from typing import Any, Callable
 
 from conformance_values import JOBS, TypedJob
 
-from raftsman import Job, JobClient, JobContext, SignalTimeout
+from raftsman import Job, JobClient, JobContext, SignalTimeout, Stopped
 
 UNENCODABLE = TypedJob(Any, lambda _: object(), repr)
 
@@ -43,11 +43,11 @@ class Script:
         if call["op"] == "receive_any":
             winner, payload = ctx.receive_any(call["signals"], typed.payload_type, timeout=call.get("timeout"), name=name)
             return f"{winner}:{typed.describe(payload)}"
-        if call["op"] in ("cancelled", "draining"):
-            return str(getattr(ctx, call["op"])).lower()
+        if call["op"] == "draining":
+            return str(ctx.draining).lower()
         operations: dict[str, Callable[[], Any]] = {
             "once": lambda: ctx.once(name, lambda: self._effect(call), typed.payload_type, cleanup=call.get("cleanup", False)),
-            "save": lambda: ctx.save(name, typed.build(call.get("value"))),
+            "save": lambda: ctx.save(name, typed.build(call.get("value")), cleanup=call.get("cleanup", False)),
             "load": lambda: ctx.load(name, typed.payload_type),
             "wait": lambda: ctx.wait(name, call["duration"]),
             "wait_until": lambda: ctx.wait_until(name, datetime.fromtimestamp(call["unix_ms"] / 1000, timezone.utc)),
@@ -92,7 +92,7 @@ class Script:
                 self._ctx.snooze(0)
 
     def _until_ending(self, name: str) -> None:
-        with contextlib.suppress(Exception):
+        with contextlib.suppress(Exception, Stopped):
             while not self._ctx.cancelled:
                 with contextlib.suppress(ZeroDivisionError):
                     if name:

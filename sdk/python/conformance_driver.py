@@ -220,13 +220,11 @@ def work(ctx: JobContext) -> bytes | None:
         details["traceparent"] = traceparent
     details.update(node_group=ctx.node_group, retries_left=ctx.retries_left)
     emit(event="began", execution=execution, fencing_token=execution, payload_base64=payload, **details)
-    # `interrupt=False` keeps injected exceptions out of this loop, but `save` must behave as it does in an ordinary job.
-    ctx._is_interruptible = True
-    stop_reported = False
+    stop_reported = "unwatched" in ctx.params
     while True:
-        if ctx._observe_stop() and not stop_reported:  # `ctx.cancelled` would count as the job's own polling.
+        if ctx._stop.is_set() and not stop_reported:  # `ctx.cancelled` would tell the job.
             stop_reported = True
-            emit(event="asked_to_stop", execution=execution, reason=ctx.stop_reason)
+            emit(event="asked_to_stop", execution=execution, reason=ctx._reason)
         try:
             command = inbox.get(timeout=0.02)
         except queue.Empty:

@@ -19,8 +19,6 @@ RAFTSMAN = {
     # With a schedule set, the cluster prunes a schedule that has been removed from the code.
     "SCHEDULE_SET": "django-shop",
     # A checkpoint is not atomic with the database, so a job must not store one inside a transaction.
-    "CHECKPOINTS_IN_TRANSACTION": "reject",
-    "ENFORCE_AT_MOST_ONCE": True,
     # During a deploy, an old worker leaves a job with a new argument to a newer worker.
     "RETRY_UNDECODABLE": True,
 }

@@ -16,7 +16,8 @@ os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
 django.setup()
 
 # The example application is written for Django 5.2, and only that environment has its requirements.
-collect_ignore = [] if django.VERSION[:2] == (5, 2) else ["test_example.py"]
+# The import does not use Django, so one environment is enough.
+collect_ignore = [] if django.VERSION[:2] == (5, 2) else ["test_example.py", "test_import_guide.py"]
 
 
 @pytest.fixture(scope="session", autouse=True)

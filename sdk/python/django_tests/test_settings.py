@@ -31,7 +31,7 @@ def test_project_passes_the_checks_and_needs_no_migration():
         ({"node_group": "a"}, "Did you mean 'NODE_GROUP'?"),
         ({"CONCURRENCY": "4"}, "E002 RAFTSMAN['CONCURRENCY'] has an invalid value of type str. Use an integer"),
         ({"POOL": "prefork"}, "Use 'threads' or 'processes'."),
-        ({"CHECKPOINTS_IN_TRANSACTION": "never"}, "has the invalid value 'never'. Use 'auto' or 'store' or 'reject'."),
+        ({"CHECKPOINTS_IN_TRANSACTION": "never"}, "has the invalid value 'never'. Use 'reject' or 'store'."),
         ({"MAX_MEMORY_PER_CHILD": "much"}, "512MiB"),
         ({"JOB_MODULES": "library.reports"}, "Use a list of strings."),
         ({"OUTBOX_DATABASES": ["replica"]}, "E003 RAFTSMAN['OUTBOX_DATABASES'] has the unknown database 'replica'."),
@@ -111,8 +111,7 @@ def test_guide_lists_every_key():
 
 
 def test_at_most_once_is_enforced_for_a_task_that_is_submitted_by_name(unique):
-    with override_settings(RAFTSMAN={"ENFORCE_AT_MOST_ONCE": True}):
-        [tracker] = load_trackers([unique])
+    [tracker] = load_trackers([unique])
     assert run_job(tracker, "library.tasks.pay").at_most_once
     assert not run_job(tracker, "library.tasks.add", {"args": [1]}).at_most_once
 

@@ -15,7 +15,8 @@ tracker = TaskTracker(Path.cwd().name, pool="processes" if os.environ.get("POOL"
 def send(ctx: JobContext, ledger: str, name: str) -> None:
     with Path(ledger).open("a") as file:
         print(name, file=file)
-    while not (ctx.cancelled or ctx._checkpoints().has_job_failed):
+    # A function that reads `ctx.cancelled` would count as interrupted.
+    while not (ctx._stop.is_set() or ctx._checkpoints().has_job_failed):
         time.sleep(0.01)
     time.sleep(0.1)
 

@@ -152,6 +152,8 @@ class Leader:
         #: Responses that are returned before the normal ones, by route.
         self.scripted: dict[str, list[Any]] = {}
         self.is_unreachable = False
+        #: The executions whose results are too late.
+        self.stale: set[str] = set()
         self.limits: dict[str, Any] = {}
         self._stop_working_after = stop_working_after
 
@@ -215,7 +217,11 @@ class Leader:
 
     def _complete(self, complete: dict[str, Any]) -> Any:
         self.results += complete["results"]
-        return {"answers": [{"execution": item["execution"], "outcome": "ACCEPTED"} for item in complete["results"]]}
+        executions = [item["execution"] for item in complete["results"]]
+        return {"answers": [{"execution": item, "outcome": "STALE" if item in self.stale else "ACCEPTED"} for item in executions]}
+
+    def _write(self, request: dict[str, Any]) -> Any:
+        return {"execution": request["execution"], "park": False}
 
     def _return(self, request: dict[str, Any]) -> Any:
         self.returned += [(execution, request["reason"]) for execution in request["executions"]]

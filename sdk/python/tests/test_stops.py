@@ -12,10 +12,11 @@ from typing import Any, Callable
 import pytest
 
 from jobtracker import TIMEOUT
-from raftsman import JobContext, Stopped, TaskTracker
-from raftsman._api._transport import RequestAborted
+from raftsman import Failed, JobContext, Stopped, TaskTracker
+from raftsman._runtime._execution import StopCause
 from raftsman._support._memory_checkpoints import MemoryCheckpoints
 from raftsman.testing import JobRun, run_job
+from stoppable import Stoppable
 
 
 def run(function: Callable[..., Any], *, interrupt: bool = True, **options: Any) -> JobRun:
@@ -155,43 +156,111 @@ async def save_rows_async(ctx: JobContext) -> None:
 
 
 def swallow_the_stop(ctx: JobContext) -> None:
-    with contextlib.suppress(Exception):
-        save_rows(ctx)
-
-
-@pytest.mark.parametrize("job", [save_rows, save_rows_async, swallow_the_stop])
-def test_save_stores_its_cursor_and_then_raises_the_stop(job: Callable[..., Any]) -> None:
-    stopped = run(job, cancelled=job is not save_rows_async)
-    assert (stopped.outcome, stopped.checkpoints["row"].value()) == ("EXECUTE_EXCEPTION", 1)
-
-
-def test_a_write_that_is_retried_after_the_stop_does_not_count_as_seeing_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    failures, write = [RequestAborted()], MemoryCheckpoints.write
-
-    def fail_once(memory: MemoryCheckpoints, request: dict[str, Any]) -> Any:
-        if failures:
-            raise failures.pop()
-        return write(memory, request)
-
-    monkeypatch.setattr(MemoryCheckpoints, "write", fail_once)
-    assert run(save_rows, cancelled=True).checkpoints["row"].value() == 1
+    with contextlib.suppress(Stopped):
+        stop_and_save_rows(ctx)
 
 
 @pytest.mark.parametrize(
     ("job", "options"),
     [
-        (save_rows, {"cancelled": True, "at_most_once": True}),
-        (save_rows, {"cancelled": True, "interrupt": False}),
+        (stop_and_save_rows, {}),
+        (save_rows_async, {}),
+        (swallow_the_stop, {}),
+        (stop_and_save_rows, {"at_most_once": True}),
+        (stop_and_save_rows, {"interrupt": False}),
         (lambda ctx: save_rows(ctx) if ctx.cancelled else None, {"cancelled": True}),
         (mark_and_save_rows, {}),
-        (lambda ctx: ctx.once("batch", lambda: stop_and_save_rows(ctx)), {}),
-        (lambda ctx: ctx.once("batch", lambda: ThreadPoolExecutor(1).submit(stop_and_save_rows, ctx).result()), {}),
+        (lambda ctx: ctx.once("batch", lambda: swallow_the_stop(ctx)), {}),
+        (lambda ctx: ctx.once("batch", lambda: ThreadPoolExecutor(1).submit(swallow_the_stop, ctx).result()), {}),
     ],
-    ids=["option", "no interrupt", "seen", "mark", "inside once", "in a thread of a once"],
+    ids=["plain", "async", "caught", "option", "no interrupt", "seen", "mark", "inside once", "in a thread of a once"],
 )
-def test_save_does_not_raise_in_an_exempt_job(job: Callable[..., Any], options: dict[str, Any]) -> None:
-    finished = run(job, **options)
-    assert (finished.outcome, finished.checkpoints["row"].value()) == ("EXECUTE_SUCCESS", 3)
+def test_save_stores_nothing_after_a_stop(job: Callable[..., Any], options: dict[str, Any]) -> None:
+    stopped = run(job, **options)
+    assert (stopped.outcome, stopped.checkpoints) == ("EXECUTE_EXCEPTION", {})
+
+
+def test_except_exception_does_not_catch_a_stop() -> None:
+    def job(ctx: JobContext) -> None:
+        for row in range(3):
+            with contextlib.suppress(Exception):
+                sent.append(row)
+                ctx.save("row", row + 1)
+
+    sent = list[int]()
+    run(job, cancelled=True)
+    assert sent == [0]
+
+
+def test_a_job_that_was_not_told_succeeds() -> None:
+    assert run(lambda: 7, cancelled=True).result() == 7
+
+
+@pytest.mark.parametrize("cleanup", [False, True])
+@pytest.mark.parametrize("is_async", [False, True])
+def test_an_interrupted_once_stores_nothing_although_it_catches_the_error(is_async: bool, cleanup: bool) -> None:
+    def charge() -> bool:
+        worker.stop()
+        with contextlib.suppress(BaseException):
+            worker.execution.kill()
+            threading.Event().wait(0.01)
+        return False
+
+    async def charge_async() -> bool:
+        worker.stop()
+        with contextlib.suppress(BaseException):
+            await asyncio.sleep(TIMEOUT)
+        return False
+
+    async def job_async(ctx: JobContext) -> None:
+        await ctx.once_async("charge", charge_async, cleanup=cleanup)
+
+    worker = Stoppable()
+    stopped = worker.run(job_async if is_async else lambda ctx: ctx.once("charge", charge, cleanup=cleanup))
+    assert (stopped.outcome, stopped.checkpoints, worker.execution.was_interrupted) == ("EXECUTE_EXCEPTION", {}, True)
+
+
+def test_a_once_is_stored_although_its_sibling_was_refused() -> None:
+    def job(ctx: JobContext) -> None:
+        def charge() -> None:
+            ctx._stop.set()
+            assert isinstance(ThreadPoolExecutor(1).submit(ctx.once, "mail", lambda: None).exception(), Stopped)
+
+        ctx.once("charge", charge)
+
+    assert list(run(job).checkpoints) == ["charge"]
+
+
+@pytest.mark.parametrize(("is_told", "outcome"), [(True, "EXECUTE_EXCEPTION"), (False, "EXECUTE_FAILED")])
+def test_a_drain_does_not_become_a_permanent_failure(is_told: bool, outcome: str) -> None:
+    def job(ctx: JobContext) -> None:
+        worker.stop()
+        raise Failed("declined" if is_told and ctx.cancelled else "invalid")
+
+    worker = Stoppable()
+    assert (worker.run(job).outcome, worker.execution.was_interrupted) == (outcome, is_told)
+
+
+def test_a_job_that_returns_at_its_timeout_times_out() -> None:
+    def job(ctx: JobContext) -> bool:
+        worker.stop(StopCause.TIMED_OUT)
+        return ctx.cancelled
+
+    worker = Stoppable()
+    assert worker.run(job).error.startswith(StopCause.TIMED_OUT.value)
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_save_that_is_marked_as_cleanup_is_stored(is_async: bool) -> None:
+    async def job_async(ctx: JobContext) -> None:
+        ctx._stop.set()
+        await ctx.save_async("machine", "released", cleanup=True)
+
+    def job(ctx: JobContext) -> None:
+        ctx._stop.set()
+        ctx.save("machine", "released", cleanup=True)
+
+    assert run(job_async if is_async else job).checkpoints["machine"].value() == "released"
 
 
 def test_only_cleanup_runs_after_a_stop() -> None:
@@ -231,7 +300,7 @@ def test_cleanup_does_not_run_when_the_run_parks() -> None:
 @pytest.mark.parametrize("is_async", [False, True])
 @pytest.mark.parametrize("enforce", [False, True])
 def test_the_worker_marks_a_run_that_was_submitted_by_name(is_async: bool, enforce: bool) -> None:
-    tracker = TaskTracker(enforce_at_most_once=enforce)
+    tracker = TaskTracker() if enforce else TaskTracker(enforce_at_most_once=False)
 
     def pay(ctx: JobContext, cents: int) -> bool:
         return ctx._checkpoints().is_at_most_once

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import functools
 import inspect
 import logging
 import threading
@@ -45,8 +44,8 @@ class Later(Exception):
         self.after = after
 
 
-class Stopped(Exception):
-    """Raised in a job that has been asked to stop. Clean up, and let the exception propagate."""
+class Stopped(BaseException):
+    """Raised in a job that has been asked to stop, and can therefore not succeed. `except Exception` does not catch it."""
 
 
 class Killed(BaseException):
@@ -73,9 +72,8 @@ class JobContext:
     """The context of one execution, which is passed to the job's function."""
 
     _progress: tuple[int, int] | None = None
-    #: The settings `interrupt` and `checkpoints_in_transaction` of the job's function.
-    _is_interruptible = True
-    _transaction_mode: TransactionMode = "auto"
+    #: The setting `checkpoints_in_transaction` of the job's function.
+    _transaction_mode: TransactionMode = "reject"
 
     def __init__(self, push: dict[str, Any], log_buffer: JobLogBuffer) -> None:
         self._push, self._job_log = push, log_buffer
@@ -84,9 +82,11 @@ class JobContext:
         #: The id of the thread that runs the job's function.
         self._thread = 0
         self._reason = ""
+        #: Whether the job was told of the stop request. It cannot succeed then.
         self._stop_observed = False
-        #: Whether the job's code has asked if it should stop, whatever the answer was.
-        self._polls_for_stop = False
+        #: Is set when the cluster has confirmed the at-most-once mark, and then calls `_on_marked`.
+        self._is_marked = False
+        self._on_marked: Callable[[], object] = lambda: None
         self._result_bytes_max = 64 << 10
         self._channel: StepChannel | None = None
         #: The job's string parameters.
@@ -222,7 +222,8 @@ class JobContext:
         It always returns the stored value, decoded as `returns`. That defaults to the function's declared return type, and
         for a lambda to parsed JSON. An exception stores nothing. A crash before the commit repeats the function, so pass
         `checkpoint_key(name)` to the system that it changes. The function must not wait, snooze or emit. After a stop
-        request, it is not started and the call raises `Stopped`, unless `cleanup` is true.
+        request, it is not started and the call raises `Stopped`, unless `cleanup` is true. If the function is interrupted or
+        sees the request, nothing is stored and the call raises `Stopped`.
         """
         return self._checkpoints().once(name, function, returns, cleanup=cleanup)
 
@@ -240,20 +241,17 @@ class JobContext:
         """
         return await self._checkpoints().once_async(name, function, returns, cleanup=cleanup)
 
-    def save(self, name: str, value: Any) -> None:
+    def save(self, name: str, value: Any, *, cleanup: bool = False) -> None:
         """Replaces the cursor `name`, and returns after the commit. The value is encoded like a result.
 
-        After a stop request, it stores the cursor and then raises `Stopped`. It does not raise if the job has read
-        `cancelled`, has already seen the request, has `interrupt=False` or is at most once, nor inside `once` or a Django
-        transaction.
+        Call it after the work that it records is committed. After a stop request, it stores nothing and raises `Stopped`,
+        unless `cleanup` is true.
         """
-        checkpoints = self._checkpoints()
-        checkpoints.save(name, checkpoints.encode(name, value))
+        self._checkpoints().prepare_save(name, value, cleanup=cleanup)()
 
-    async def save_async(self, name: str, value: Any) -> None:
-        """Like `save`, for async jobs. A cancellation takes effect when the cursor is stored."""
-        checkpoints = self._checkpoints()
-        await finish_then_cancel(functools.partial(checkpoints.save, name, checkpoints.encode(name, value)))
+    async def save_async(self, name: str, value: Any, *, cleanup: bool = False) -> None:
+        """Like `save`, for async jobs. A cancellation during the write takes effect when the cursor is stored."""
+        await finish_then_cancel(self._checkpoints().prepare_save(name, value, cleanup=cleanup))
 
     @overload
     def load(self, name: str, returns: type[T]) -> T | None: ...
@@ -391,6 +389,8 @@ class JobContext:
     def _check_can_succeed(self) -> None:
         if self._channel and self._channel.checkpoints:
             self._channel.checkpoints.check_can_succeed()
+        if self._stop_observed:
+            raise Stopped(self._reason)
 
     def _require_channel(self) -> StepChannel:
         if self._channel is None:
@@ -407,7 +407,7 @@ class JobContext:
         try:
             yield self._require_channel()
         except RequestAborted:
-            self._stop_observed = True
+            self._tell_of_stop()
             raise Stopped(self._reason) from None
 
     @property
@@ -437,13 +437,21 @@ class JobContext:
         """Whether the job should stop.
 
         This becomes true after a cancellation, a termination or the run timeout, and when the TaskTracker loses contact with
-        the cluster or its drain timeout expires. Once a job has read it, `save` leaves the stop to the job.
+        the cluster or its drain timeout expires. A job that has seen it true cannot succeed: if it returns, that counts as
+        raising `Stopped`. An at-most-once execution is not stopped by a loss of contact.
         """
-        self._polls_for_stop = True
-        return self._observe_stop()
+        if self._stop.is_set():
+            self._tell_of_stop()
+        return self._stop_observed
+
+    def _tell_of_stop(self) -> None:
+        """Records that the calling code has learned of the stop request, and may leave its work unfinished."""
+        self._stop_observed = True
+        if self._channel and self._channel.checkpoints:
+            self._channel.checkpoints.note_stop_seen()
 
     def _observe_stop(self) -> bool:
-        """Like `cancelled`, for the SDK's own checks, which do not show that the job handles a stop."""
+        """Like `cancelled`, for the SDK's checks before new work. A `once` that is already running stays valid."""
         if self._stop.is_set():
             self._stop_observed = True
         return self._stop_observed
@@ -464,7 +472,7 @@ class JobContext:
     def sleep(self, seconds: float) -> None:
         """Sleeps for `seconds`, and raises `Stopped` as soon as the job is asked to stop."""
         if self._stop.wait(seconds):
-            self._stop_observed = True
+            self._tell_of_stop()
             raise Stopped(self._reason)
 
     def __repr__(self) -> str:

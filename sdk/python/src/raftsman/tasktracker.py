@@ -59,9 +59,9 @@ class TaskTracker(Worker):
     none of its workers has declared for `prune_after` (default: 10 minutes). `retry_undecodable` and `reject_missing_fields`
     are the defaults for `job`.
 
-    With `enforce_at_most_once`, a function that is declared with `at_most_once=True` never starts twice for one run, even if
-    its job was submitted by name. `checkpoints_in_transaction` applies to `once` and `save` in an open Django transaction:
-    `"reject"` fails the run, `"store"` stores them immediately, and `"auto"` lets a cursor wait for the commit.
+    A function that is declared with `at_most_once=True` never starts twice for one run, even if its job was submitted by name.
+    With `enforce_at_most_once=False`, only the job's own option counts. `checkpoints_in_transaction` applies to `once` and
+    `save` in an open Django transaction: `"reject"` fails the run, and `"store"` stores them immediately.
 
     With `capture_print`, what a job writes to `sys.stdout` and `sys.stderr` also goes to its job log.
 
@@ -91,16 +91,14 @@ class TaskTracker(Worker):
         prune_after: Duration | None = None,
         retry_undecodable: bool = False,
         reject_missing_fields: bool = False,
-        enforce_at_most_once: bool = False,
-        checkpoints_in_transaction: TransactionMode = "auto",
+        enforce_at_most_once: bool = True,
+        checkpoints_in_transaction: TransactionMode = "reject",
         capture_print: bool = False,
     ) -> None:
         if not isinstance(node_group, str) and isinstance(node_group, Iterable):
             raise TypeError(f"invalid node_group {node_group!r}; {_guesses.SEVERAL_GROUPS}")
         if checkpoints_in_transaction not in TRANSACTION_MODES:
-            raise ValueError(
-                f"invalid checkpoints_in_transaction {checkpoints_in_transaction!r}; use 'auto', 'store' or 'reject'"
-            )
+            raise ValueError(f"invalid checkpoints_in_transaction {checkpoints_in_transaction!r}; use 'reject' or 'store'")
         self.node_group: str = node_group
         super().__init__(
             [self],

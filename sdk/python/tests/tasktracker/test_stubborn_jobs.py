@@ -36,7 +36,7 @@ def test_a_job_that_swallows_stopped_is_killed(leader: Leader) -> None:
         while True:
             try:
                 threading.Event().wait(0.01)
-            except Exception as error:
+            except Stopped as error:
                 caught.append(error)
 
     with tracker:

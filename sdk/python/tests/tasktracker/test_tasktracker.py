@@ -202,11 +202,8 @@ def test_stop_request_escalates_until_the_job_ends(leader: Leader, kind: str) ->
         leader.stop(1, "too old")
         reported = result(leader, 1)
         leader.push(2, "plain", run_timeout="100ms")
-        assert result(leader, 2)["result"] == '"ran longer than its run timeout"'
-    if kind == "plain":
-        assert (reported["action"], reported["result"]) == ("EXECUTE_SUCCESS", '"terminated: too old"')
-    else:
-        assert (reported["action"], reported["error"]) == ("EXECUTE_EXCEPTION", "terminated: too old")
+        assert result(leader, 2)["error"].startswith("ran longer than its run timeout")
+    assert (reported["action"], reported["error"]) == ("EXECUTE_EXCEPTION", "terminated: too old")
 
 
 def test_execution_without_a_slot_or_a_function_is_returned(leader: Leader) -> None:

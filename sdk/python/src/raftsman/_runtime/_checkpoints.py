@@ -2,7 +2,8 @@
 
 The stored checkpoints are read at most once. A park, a broken rule or a fenced write decides the outcome of the execution even
 if the job catches the exception. No function of `once` runs during a wait, because a parked run could not store its result.
-After a stop or a failure no such function starts unless it is cleanup, but one that has started still stores its result.
+After a stop or a failure no such function starts unless it is cleanup, but one that has started still stores its result
+unless it has seen the stop or was interrupted. After a stop, only cleanup stores a cursor.
 """
 
 from __future__ import annotations
@@ -11,7 +12,6 @@ import asyncio
 import base64
 import contextlib
 import contextvars
-import functools
 import inspect
 import re
 import threading
@@ -29,16 +29,13 @@ from .._support._uninterrupted import finish_and_return, raise_postponed_cancell
 from .._support._wait_order import HEAD_START, IDLE_WARNING, RACE_ADVICE, WaitOrder
 from ..context import Failed, JobContext, Parked, SignalTimeout, Stopped, current_job
 from ..errors import Rejected, UnreadableValue
-from . import _django
 from ._job_function import result_type
 from ._schedules import milliseconds
-from ._transactions import UNCOMMITTED, Transactions, crash_problem
+from ._transactions import UNCOMMITTED, crash_problem, rejection
 
 #: The cluster's limits. They are also checked here, because a name must fail before its function runs, and because a proxy's
 #: rejection of a large request would be retried.
 NAMES_MAX, _NAME_BYTES_MAX, _VALUE_BYTES_MAX = 1_000, 128, 64 << 10
-#: This many names always fit into one value.
-_UNCOMMITTED_NAMES_MAX = 100
 #: The limit, in seconds, of a wait's pause for one `once`. It ends a deadlock.
 _ONCE_PAUSE_MAX = 600.0
 #: How long, in seconds, a wait outside the job's own thread gives the threads of concurrent waits to start.
@@ -74,13 +71,13 @@ class Checkpoints:
         #: The thread of each `once` that has started its function, by name.
         self.onces: dict[str, int] = {}
         self._order = WaitOrder(_seconds(job._push.get("run_timeout")))
-        self.transactions = Transactions(job._transaction_mode, functools.partial(job._job_log.add_line, "WARN"))
-        #: Whether the cluster is known to compare concurrent waits.
         self._has_job_returned = False
         #: Whether the job's function has failed, and whether a stop has kept work from starting.
         self.has_job_failed = self.has_skipped_work = False
-        #: The `once` calls, or "" for the job itself, in which a `once` has failed after a stop request.
+        #: The `once` calls, or "" for the job itself, that have seen a stop request or in which a `once` has failed after it.
         self._incomplete: set[str] = set()
+        #: The running `once` calls into which the worker has raised an exception. Unlike the above, this applies to cleanup too.
+        self._interrupted: set[str] = set()
         self._sequences: dict[str, int] = {}
         #: The class and message of the exception that decides the outcome.
         self._ending: tuple[type[BaseException], str] | None = None
@@ -91,9 +88,7 @@ class Checkpoints:
         checkpoint = self._begin_once(name)
         if checkpoint is None:
             with self._inside_once(name, cleanup=cleanup):
-                with self.transactions.around_once(name, self._store_uncommitted):
-                    value_fields = self.encode(name, function())
-                checkpoint = self._store_result(name, value_fields)
+                checkpoint = self._store_result(name, self._encode_result(name, function()))
         return self._decode(name, checkpoint, returns)
 
     async def once_async(self, name: str, function: Callable[[], Any], returns: Any, *, cleanup: bool) -> Any:
@@ -109,30 +104,24 @@ class Checkpoints:
         if checkpoint is None:
             with self._inside_once(name, cleanup=cleanup):
                 value = function()
-                value_fields = self.encode(name, await value if inspect.isawaitable(value) else value)
+                value_fields = self._encode_result(name, await value if inspect.isawaitable(value) else value)
                 checkpoint, is_cancelled = await finish_and_return(lambda: self._store_result(name, value_fields))
             if is_cancelled:
                 del self._used[name]  # Whoever cancelled the call may repeat it to get the result.
         return self._decode(name, checkpoint, returns)
 
-    def save(self, name: str, value_fields: dict[str, str]) -> None:
-        """Stores the cursor, and then reports a stop request to a job that can continue from it."""
+    def prepare_save(self, name: str, value: Any, *, cleanup: bool) -> Callable[[], None]:
+        """Returns the write of a cursor. After a stop, the work that it records may be interrupted or uncommitted."""
+        self.raise_if_ended()
         self._check_transaction(name)
-        self._store_cursor(name, value_fields)
-        job = self._job
-        handles_stop = job._polls_for_stop or job._stop_observed or not job._is_interruptible
-        if not job._stop.is_set() or handles_stop or self.is_at_most_once:
-            return
-        # A thread without the job's context may have been started by any `once` that is running.
-        is_inside_once = _enclosing_once.get() in self.onces if current_job() else bool(self.onces)
-        # An exception would repeat the work of the `once`, or roll back rows that the cursor counts.
-        if not is_inside_once and not _django.open_transactions():
+        if not (cleanup or _is_cleanup.get()) and self._job.cancelled:
             self._check_is_not_stopped()
+        value_fields = self._encode(name, value)
+        return lambda: self._store_cursor(name, value_fields)
 
     def load(self, name: str, returns: Any) -> Any:
         with self._lock:
             checkpoint = self._claim(name, "CURSOR")
-        checkpoint = self.transactions.deferred_cursor(name) or checkpoint
         if checkpoint is None or _serialization.is_none(_serialization.decode_field(checkpoint, "value"), returns):
             return None
         return self._decode(name, checkpoint, returns)
@@ -186,10 +175,23 @@ class Checkpoints:
             self._check_can_start()
             self._order.is_marked = True
             self._write("", {"at_most_once": True})
+            self._job._is_marked = True
+            self._job._on_marked()
 
-    def encode(self, name: str, value: Any) -> dict[str, str]:
-        """Returns the API field for the value of a result or cursor, unless that could hide unfinished work."""
-        if _enclosing_once.get() in self._incomplete and not _is_cleanup.get():
+    def note_stop_seen(self) -> None:
+        """A thread without the job's context may have been started by any `once` that is running."""
+        if enclosing := _enclosing_once.get():
+            self._incomplete.add(enclosing)
+        elif not current_job():
+            self._incomplete.update(list(self.onces))
+
+    def note_interruption(self, thread: int) -> None:
+        """Is called before the worker raises an exception in this thread, or cancels the job's task on it."""
+        self._interrupted.update(name for name, its_thread in list(self.onces.items()) if its_thread == thread)
+
+    def _encode_result(self, name: str, value: Any) -> dict[str, str]:
+        """Returns the API field for the result of a `once`, unless that could hide unfinished work."""
+        if name in self._interrupted or (name in self._incomplete and not _is_cleanup.get()):
             self._check_can_start()
         return self._encode(name, value)
 
@@ -220,10 +222,6 @@ class Checkpoints:
     @property
     def is_at_most_once(self) -> bool:
         return self._order.is_marked or bool(self._job._push.get("at_most_once"))
-
-    def retry_problem(self) -> str | None:
-        """Returns why a failure must be permanent. An at-most-once run has no retries, and must keep its unknown outcome."""
-        return None if self.is_at_most_once else self.transactions.retry_problem()
 
     def raise_if_ended(self) -> None:
         if self._ending:
@@ -272,7 +270,7 @@ class Checkpoints:
             raise Stopped("the job's function has failed")
 
     def _check_transaction(self, name: str) -> None:
-        if problem := self.transactions.rejection(name):
+        if problem := rejection(self._job._transaction_mode, name):
             self._end(Failed, problem)
 
     @contextlib.contextmanager
@@ -291,6 +289,7 @@ class Checkpoints:
             raise
         finally:
             del self.onces[name]
+            self._interrupted.discard(name)
             _enclosing_once.reset(token)
             _is_cleanup.reset(cleanup_token)
 
@@ -339,8 +338,6 @@ class Checkpoints:
             waits = self._order.due()
             if not waits or self.onces or self._ending or self.has_job_failed or self._has_job_returned:
                 return
-            if problem := self.transactions.wait_problem():
-                self._end(Failed, problem)
             concurrency: dict[str, Any] = {}
             first, *others = [member for wait in waits for member in _signal_choice.members(wait, self._stored)]
             if others:
@@ -391,15 +388,9 @@ class Checkpoints:
     def _check_earlier_commits(self) -> None:
         """Fails the run only once, so that an operator's retry can accept the results."""
         if UNCOMMITTED in self._stored and (names := self._decode(UNCOMMITTED, self._stored[UNCOMMITTED], list[str])):
-            self._store_uncommitted()
+            self._store_cursor(UNCOMMITTED, self._encode(UNCOMMITTED, []))
             if doubtful := [name for name in names if name in self._stored]:
                 self._end(Failed, crash_problem(doubtful))
-
-    def _store_uncommitted(self) -> None:
-        with self._lock:
-            value_fields = self._encode(UNCOMMITTED, self.transactions.uncommitted_results()[:_UNCOMMITTED_NAMES_MAX])
-            sequence = str(_sequence(self._stored.get(UNCOMMITTED)) + 1)
-            self._stored[UNCOMMITTED] = self._write(UNCOMMITTED, {"cursor": {**value_fields, "sequence": sequence}})
 
     def _store_result(self, name: str, value_fields: dict[str, str]) -> dict[str, Any]:
         checkpoint = self._stored[name] = self._write(name, {"result": value_fields})
@@ -408,8 +399,6 @@ class Checkpoints:
     def _store_cursor(self, name: str, value_fields: dict[str, str]) -> None:
         with self._lock:
             stored = self._claim(name, "CURSOR")
-            if self.transactions.defer_cursor(name, value_fields, lambda: self._store_cursor(name, value_fields)):
-                return
             sequence = self._sequences[name] = max(self._sequences.get(name, 0), _sequence(stored)) + 1
         checkpoint = self._write(name, {"cursor": {**value_fields, "sequence": str(sequence)}})
         with self._lock:

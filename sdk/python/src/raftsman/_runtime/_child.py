@@ -2,8 +2,8 @@
 
 The parent sends a `ChildSetup`, and then `run`, `draining` and `stop` messages; it closes the connection to end the child.
 The child sends `step` before each start hook, `ready` or `failed` once, `line` and `progress` for the job log, `record` for the
-application's log, `hooks` before it calls the failure hooks, and `done`. Items, returned steps, inputs and checkpoints go
-directly to the cluster.
+application's log, `marked` after the at-most-once mark, `hooks` before it calls the failure hooks, and `done`. Items, returned
+steps, inputs and checkpoints go directly to the cluster.
 """
 
 from __future__ import annotations
@@ -159,7 +159,7 @@ class _Parent:
     def report_outcome(self, execution: Execution, result: dict[str, Any], *, has_left_work: bool = False) -> None:
         execution.log_buffer.close()
         _flush_output()
-        self.send("done", result, execution.job._stop_observed, resident_bytes(), has_left_work)
+        self.send("done", result, execution.job._stop_observed, execution._channel.has_emitted, resident_bytes(), has_left_work)
 
 
 class _ForwardingLog(JobLogBuffer):
@@ -235,6 +235,7 @@ def _receive(parent: _Parent, groups: Mapping[str, _Group], executions: queue.Si
                 open_channel = functools.partial(StepChannel, transport, fields)
                 execution = Execution(push, function, _ForwardingLog(parent), limits, open_channel)
                 execution.grace, execution.on_hooks_started = grace, functools.partial(parent.send, "hooks")
+                execution.job._on_marked = functools.partial(parent.send, "marked")
                 executions.put(execution)
             elif execution and name == "draining":
                 execution.job._is_draining = functools.partial(bool, values[0])

@@ -93,11 +93,6 @@ def open_transactions() -> list[str]:
     return [each.alias for each in _connections() if not all(map(_belongs_to_test, _atomic_blocks(each)))]
 
 
-def committing_connections() -> list[Any]:
-    """Returns this thread's connections, except those in the transaction of a unit test, which never commits."""
-    return [each for each in _connections() if not any(map(_belongs_to_test, _atomic_blocks(each)))]
-
-
 def _atomic_blocks(connection: Any) -> list[Any]:
     """Django lists them from release 4.1."""
     return list(getattr(connection, "atomic_blocks", [connection])) if connection.in_atomic_block else []

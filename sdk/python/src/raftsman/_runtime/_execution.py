@@ -42,10 +42,6 @@ GRACE_DEFAULT = 10.0
 GRACES_UNTIL_DEAD = 3
 #: The part of the grace period for which a running `once` delays the cancellation of an async job. The rest is for cleanup.
 _ONCE_SHARE_OF_GRACE = 0.8
-_UNPROTECTED_WARNING = (
-    "the job is defined as at most once, but was submitted without that option and can start again;"
-    " to protect every run, create the TaskTracker with enforce_at_most_once=True"
-)
 
 
 class StopCause(enum.Enum):
@@ -56,6 +52,10 @@ class StopCause(enum.Enum):
     CUT_OFF = "stopped: the tasktracker was cut off from the cluster"
     DRAINING = "stopped: the tasktracker is draining"
     NO_CHILD = "not started: no child process was ready"
+
+
+#: After these, the execution goes back to the cluster.
+_RETURNING_CAUSES = (StopCause.CUT_OFF, StopCause.DRAINING, StopCause.NO_CHILD)
 
 
 class _RunningContext(JobContext):
@@ -91,6 +91,7 @@ class Execution:
     #: The context variables inside the middleware. Middleware can still change the outcome, so a failure is reported later.
     _inner_context: contextvars.Context | None = None
     _has_called_hooks = False
+    _has_started = False
     _hook_call: HookCall | None = None
 
     def __init__(
@@ -105,7 +106,7 @@ class Execution:
         self.run_id: str = push.get("run_id", "")
         self.job: JobContext = _RunningContext(push, log_buffer)
         self.job._result_bytes_max = limits[0]
-        self.job._is_interruptible, self.job._transaction_mode = function.interrupt, function.transaction_mode
+        self.job._transaction_mode = function.transaction_mode
         self._channel = self.job._channel = open_channel(self.job._stop)
         self.log_buffer = log_buffer
         self._output = PrintedOutput(log_buffer) if function.captures_print else None
@@ -211,9 +212,7 @@ class Execution:
         for variable, value in self.variables.items():
             variable.set(value)
         decimal.setcontext(decimal.getcontext().copy())  # It is changed in place, so a copy of the variable is not enough.
-        function = self._job_function
-        if function.is_at_most_once and not function.enforces_at_most_once and self.job._push.get("at_most_once") is False:
-            self.log_buffer.add_line("WARN", _UNPROTECTED_WARNING)
+        self._has_started = True
         current.set(self.job)
         destination.set(self._output)
         self.job._thread = threading.get_ident()
@@ -249,7 +248,19 @@ class Execution:
             if self._thread is not None:
                 error = self._with_grace_timer(Killed if self._interrupted else Stopped)
                 self._interrupted = self.job._stop_observed = True
+                if checkpoints := self._channel.checkpoints:
+                    checkpoints.note_interruption(self._thread)
                 _raise_in(self._thread, error)
+
+    def end_with(self, outcome: dict[str, Any], on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
+        """Ends the execution without calling the job."""
+        on_finished(self, self._result_message(outcome, self._start_time))
+
+    def unstarted_outcome(self) -> dict[str, Any]:
+        """Returns the outcome of an execution that was stopped before its job began."""
+        self.job._stop_observed, outcome = True, self._stopped_outcome()
+        self._call_hooks(outcome, TimeoutError(outcome["error"]))  # Only a timeout is not returned to the cluster.
+        return outcome
 
     def abandon(self) -> None:
         """Records that the cluster no longer counts this execution, so that its result is discarded."""
@@ -302,12 +313,24 @@ class Execution:
 
         A job that failed before it observed the stop request counts as an ordinary failure.
         """
-        return self.cause in (StopCause.CUT_OFF, StopCause.DRAINING, StopCause.NO_CHILD) and self.job._stop_observed
+        return self.cause in _RETURNING_CAUSES and self.job._stop_observed
 
     @property
     def return_reason(self) -> str:
-        """The reason with which an interrupted execution goes back to the cluster."""
-        return "INTERRUPTED"
+        """The reason with which it goes back. If the job has not started, even an at-most-once run is requeued."""
+        if self._has_started:
+            return "INTERRUPTED"
+        return "DRAINING" if self.cause is StopCause.DRAINING else "NO_SLOT"
+
+    @property
+    def needs_lease(self) -> bool:
+        """No other worker repeats an at-most-once run, so its job may continue while the cluster is unreachable."""
+        return not (self._has_started and (self.job._is_marked or self.job._push.get("at_most_once")))
+
+    @property
+    def is_result_reusable(self) -> bool:
+        """Whether a success would also be true of a later execution with the same input."""
+        return not (self.job._stop_observed or self._channel.has_emitted)
 
     def _call(self) -> dict[str, Any] | BaseException:
         try:
@@ -412,9 +435,8 @@ class Execution:
             outcome = self._stopped_outcome()
         else:
             outcome = self._job_function.failure_outcome(error, self._limits[1], self.job)
-        problem = self._channel.checkpoints and self._channel.checkpoints.retry_problem()
-        if problem and not outcome["error"].startswith(problem):
-            outcome = self._job_function.failure_outcome(Failed(f"{problem}\n{outcome['error']}"), self._limits[1], self.job)
+            if self.was_interrupted:  # The job may have taken the stop for a permanent failure of its work.
+                outcome = {"action": "EXECUTE_EXCEPTION", "error": outcome["error"]}
         if outcome["action"] != "EXECUTE_LATER":
             self._failure_context().run(self._log_failure, outcome["error"].partition("\n")[0], error)
         self._call_hooks(outcome, error)
@@ -483,6 +505,8 @@ class Execution:
             loop.call_later(TICK, self._cancel_on_loop)
         else:
             self.job._stop_observed = True
+            if checkpoints:
+                checkpoints.note_interruption(threading.get_ident())
             task.cancel()
 
 

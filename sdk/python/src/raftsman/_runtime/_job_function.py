@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Callable, Union
 from .._encoding import _serialization, _warnings
 from .._encoding._time_format import format_duration
 from .._support._signatures import signature
-from ..context import Failed, JobContext, Later, Stopped
+from ..context import Failed, JobContext, Later
 from ..errors import UnreadableValue
 from ..middleware import Middleware
 from ..steps import Steps
@@ -52,9 +52,9 @@ class JobFunction:
         retry_on: RetryOn | None = None,
         retry_undecodable: bool = False,
         reject_missing_fields: bool = False,
-        enforce_at_most_once: bool = False,
+        enforce_at_most_once: bool = True,
         capture_print: bool = False,
-        transaction_mode: TransactionMode = "auto",
+        transaction_mode: TransactionMode = "reject",
         failure_hooks: Sequence[FailureHook] = (),
     ) -> None:
         self.call, self.kind, self.interrupt, self.middleware = call, kind, interrupt, middleware
@@ -98,7 +98,7 @@ class JobFunction:
         try:
             with _warnings.secret_payload():
                 return self._signature.decode(job, reject_missing_fields=self._reject_missing_fields)
-        except (Failed, Later, Stopped):
+        except (Failed, Later):
             raise
         except Exception as error:
             is_retried = self._retry_undecodable or (not isinstance(error, ValueError) and self._is_retried(error))

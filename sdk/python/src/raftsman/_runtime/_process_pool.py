@@ -277,18 +277,10 @@ class ProcessExecution(Execution):
         self._pool, self._on_broken_pool = pool, on_broken_pool
         #: The child, only while it belongs to this execution, so that a late `kill` cannot hit another job.
         self._child: _Child | None = None
-        self._has_started = False
         #: Until this monotonic time, a kill waits for the stack of a job that has timed out.
         self._stack_deadline: float | None = None
         #: Until this one, it waits for the failure hooks in the child.
         self._hook_deadline = 0.0
-
-    @property
-    def return_reason(self) -> str:
-        """A job that never reached a child is returned as not started, so that even an at-most-once run is requeued."""
-        if self._has_started:
-            return super().return_reason
-        return "DRAINING" if self.cause is StopCause.DRAINING else "NO_SLOT"
 
     def run(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
         """Runs the job in a child, and blocks until it has ended."""
@@ -314,11 +306,9 @@ class ProcessExecution(Execution):
                 self._on_broken_pool(error)
         if child:
             self._pool.release(child, is_reusable=is_reusable)
-        if outcome is None:
-            self.job._stop_observed, outcome = True, self._stopped_outcome()
-            self._call_hooks(outcome, TimeoutError(outcome["error"]))  # Only a timeout is not returned to the cluster.
+        outcome = outcome or self.unstarted_outcome()
         self.wait_for_hooks()
-        on_finished(self, self._result_message(outcome, self._start_time))
+        self.end_with(outcome, on_finished)
 
     def kill(self) -> None:
         """Kills the child, unless the job was registered with `interrupt=False`."""
@@ -381,12 +371,14 @@ class ProcessExecution(Execution):
                 self.log_buffer.progress(*values)
             elif name == "record":
                 _log_record(*values)
+            elif name == "marked":
+                self.job._is_marked = True
             elif name == "hooks":
                 self._has_called_hooks, self._hook_deadline = True, time.monotonic() + HOOK_WAIT + _STACK_WAIT
             elif name == "exited":
                 return self._outcome_of_exit(child, values[0])
             elif name == "done":
-                self.job._stop_observed, child.memory_bytes, has_left_work = values[1:]
+                self.job._stop_observed, self._channel.has_emitted, child.memory_bytes, has_left_work = values[1:]
                 child.jobs += 1
                 if has_left_work or (has_sent_stop and self._job_function.interrupt):
                     # The job's threads and programs may still run. They must end before the result allows a retry.

@@ -65,8 +65,8 @@ class Reporter:
         self.unacknowledged: dict[str, dict[str, Any]] = {}
         #: Returned executions that the cluster has not acknowledged, with the return reason.
         self.returning: dict[str, str] = {}
-        #: What to call if the cluster ignores a result, by execution id. The call must not block.
-        self.on_stale: dict[str, Callable[[], None]] = {}
+        #: Is called under `changed` with each result that the cluster has not ignored.
+        self.on_accepted: Callable[[dict[str, Any]], None] = lambda _: None
         #: When each unacknowledged result was queued, oldest first.
         self._queued_at: dict[str, float] = {}
         #: Executions with a new result or return.
@@ -267,18 +267,15 @@ class Reporter:
                 name: value for name, value in results[0].items() if not name.startswith(("result", "retry_after", "error"))
             }
             self._send("complete", results=[{**stripped, "action": "EXECUTE_EXCEPTION", "error": self._last_rejection}])
-        for item in (response or {}).get("answers", []):
-            if item["outcome"] == "STALE":
-                logger.warning(
-                    "the result of execution %s was ignored because the execution is no longer current", item["execution"]
-                )
-                if on_stale := self.on_stale.get(item["execution"]):
-                    on_stale()
+        stale = {item["execution"] for item in (response or {}).get("answers", []) if item["outcome"] == "STALE"}
+        for execution in stale:
+            logger.warning("the result of execution %s arrived after the cluster had taken the execution back", execution)
         with self._changed:
             for result in results:
                 del self.unacknowledged[result["execution"]], self._queued_at[result["execution"]]
                 self._log_buffers.pop(result["execution"], None)
-                self.on_stale.pop(result["execution"], None)
+                if result["execution"] not in stale:
+                    self.on_accepted(result)
             self._changed.notify_all()
         if self._fail_store:
             for result in results:

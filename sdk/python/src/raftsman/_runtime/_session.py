@@ -21,6 +21,7 @@ from .._api._transport import RequestAborted, Response, Transport, long_poll
 from .._encoding._time_format import parse_duration
 from .._support._throttled_log import ThrottledLog
 from ..errors import Conflict, NotAllowed, RaftsmanError, TooManyBlockedJobs
+from ._attempts import Attempts
 from ._event_loop import JobLoop
 from ._execution import GRACE_DEFAULT, GRACES_UNTIL_DEAD, Execution, StopCause
 from ._fail_store import FailStore
@@ -34,6 +35,7 @@ from ._worker_pool import WorkerPool
 
 logger = logging.getLogger("raftsman")
 
+_COMMAND_KIND = "sh"
 _TICK = 0.1
 #: A tick that is this many seconds late is reported. With default settings, the session is lost after about twice as long.
 _STALL = 3.0
@@ -78,6 +80,7 @@ class Session:
         blocked_max: int,
         fail_store: FailStore | None,
         drain_timeout: float,
+        has_fixed_identity: bool,
     ) -> None:
         self._transport, self._functions, self._concurrency = transport, functions, concurrency
         self._labels, self._blocked_max = dict(labels), blocked_max
@@ -86,6 +89,7 @@ class Session:
         self.failure: Exception | None = None
         self._drain_timeout, self._on_connected = drain_timeout, on_connected
         self._identity_fields = {**identity_fields, "start_number": random.randrange(1, 2**53)}  # noqa: S311
+        self._has_fixed_identity = has_fixed_identity
         lock = self._slots.lock if self._slots else threading.RLock()
         self._changed, self._poll_due = threading.Condition(lock), threading.Condition(lock)
         self._group = self._slots.add_group(self._poll_due.notify) if self._slots else None
@@ -96,6 +100,10 @@ class Session:
         self._reporter = Reporter(transport, self._identity_fields, fail_store, self._changed)
         self._fail_store, self._samples = fail_store, Samples(self._gauges)
         self._running: dict[str, Execution] = {}
+        self._attempts = Attempts()
+        self._reporter.on_accepted = self._attempts.forget
+        #: Those of the running executions that depend on an earlier attempt of their run, and have not started.
+        self._waiting: list[tuple[Execution, JobFunction]] = []
         #: Executions that are still running although the cluster no longer counts them.
         self._abandoned: list[Execution] = []
         #: Recently ended executions, each with its return reason, or `None` if it was not returned.
@@ -244,7 +252,11 @@ class Session:
             samples = self._samples.for_poll(is_last=leave)
         kinds = [] if None in self._functions else sorted(kind for kind in self._functions if kind)
         body = {**self._identity_fields, "poll_number": number, "kinds": kinds, "capacity": offer or 1, "running": running}
-        body.update(owed=unacknowledged, draining=draining, leave=leave, labels=self._labels)
+        body.update(owed=unacknowledged, draining=draining, leave=leave, labels=self._labels, continues_at_most_once=True)
+        if not kinds and _COMMAND_KIND not in self._functions:
+            body["excludes_commands"] = True
+        if self._has_fixed_identity:
+            body["fixed_identity"] = True
         if samples:
             body["samples"] = samples
         if (self._group or self._processes) and not offer:
@@ -367,7 +379,33 @@ class Session:
         execution.is_draining = lambda: self._draining
         execution.job._is_draining = lambda: self._draining or self._is_drained_by_operator
         self._running[execution.id] = execution
-        self._run_execution(execution, function)
+        if self._attempts.is_running(execution.run_id) or self._attempts.has_succeeded(execution.run_id):
+            self._waiting.append((execution, function))
+        else:
+            self._attempts.start(execution)
+            self._run_execution(execution, function)
+
+    def _continue_waiting(self) -> None:
+        """Ends or starts each execution whose earlier attempt is over, or that was stopped while it waited."""
+        with self._changed:
+            waiting, self._waiting = self._waiting, []
+        for execution, function in waiting:
+            outcome = None
+            with self._changed:
+                if execution.has_ended:
+                    continue
+                if execution.cause is None and self._attempts.is_running(execution.run_id):
+                    self._waiting.append((execution, function))
+                    continue
+                if execution.cause is None:
+                    self._attempts.start(execution)
+                    if not (outcome := self._attempts.take_success(execution)):
+                        self._run_execution(execution, function)
+                        continue
+                    execution.log_buffer.add_line(
+                        "INFO", "an earlier attempt on this worker has succeeded, so this is its result"
+                    )
+            execution.end_with(outcome or execution.unstarted_outcome(), self._on_finished)
 
     def _create_execution(self, *arguments: Any) -> Execution:
         return ProcessExecution(self._processes, self.fail, *arguments) if self._processes else Execution(*arguments)
@@ -385,6 +423,7 @@ class Session:
         interrupted = execution.was_interrupted and result["action"] == "EXECUTE_EXCEPTION"
         with self._changed:
             execution.has_ended = True
+            self._attempts.end(execution, result)
             self._release_slot(execution)
             if execution.is_abandoned:
                 return
@@ -432,7 +471,7 @@ class Session:
                     self._slots.resize(self._usable_slots())
                     self._slots.expire(self._group, now)
             for execution in running:
-                if now >= self._lease_until:
+                if now >= self._lease_until and execution.needs_lease:
                     execution.stop(StopCause.CUT_OFF, "", min(self._grace, _SHORT_GRACE))
                 elif now >= self._drain_until:
                     execution.stop(StopCause.DRAINING, "", min(self._grace, _SHORT_GRACE))
@@ -440,6 +479,7 @@ class Session:
                     execution.stop(StopCause.TIMED_OUT, "", self._grace)
                 if now >= execution.kill_at:
                     execution.kill()
+            self._continue_waiting()
             self._replace_blocked(running, now)
             if now >= self._drain_until + 2 * _SHORT_GRACE:
                 self._abandon(running)

@@ -31,6 +31,8 @@ class StepChannel:
 
     #: It stays `None` in a job that makes no checkpoint call.
     checkpoints: Checkpoints | None = None
+    #: Whether the job has emitted items or returned steps, which belong to this execution alone.
+    has_emitted = False
 
     def __init__(self, transport: Transport, execution_fields: dict[str, Any], stop: threading.Event) -> None:
         self._transport, self.execution_fields, self._stop = transport, execution_fields, stop
@@ -56,6 +58,7 @@ class StepChannel:
 
     def add(self, value: Any) -> bool:
         """Buffers an item. Returns whether the caller must now call `send`."""
+        self.has_emitted = True
         if self.failure:
             return True
         item = value if isinstance(value, Item) else Item(value)
@@ -80,6 +83,7 @@ class StepChannel:
         with self._lock:
             self._close_batch()
             if step_fields:
+                self.has_emitted = True
                 self._unsent.append({"first": self._first, **step_fields})
         return bool(self._unsent)
 

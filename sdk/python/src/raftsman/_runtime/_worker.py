@@ -125,6 +125,8 @@ class Worker:
         self.drain_timeout: float = _parse_number("drain_timeout", inherit("drain_timeout", drain_timeout), float)
         self._blocked_max: int | None = inherit("_blocked_max", blocked_max)
         self.identity, self.results_dir, self.register_schedules = identity, results_dir, register_schedules
+        #: The value of `identity` if an earlier run has generated it for this process.
+        self._generated_identity = ""
         #: Where child processes load the trackers from. The worker command sets it; otherwise it is searched for.
         self._targets: list[Target] | None = None
         #: The worker that has last run this tracker, if that was another one.
@@ -374,6 +376,8 @@ class Worker:
             if access not in transports:
                 transports[access] = stack.enter_context(contextlib.closing(Transport(access)))
             tracker.identity = self.identity or tracker.identity or (fail_store.identity(generated) if fail_store else generated)
+            if tracker.identity == generated and not fail_store:
+                tracker._generated_identity = generated
             session = Session(
                 transports[access],
                 {"node_group": tracker.node_group, "identity": tracker.identity},
@@ -385,6 +389,7 @@ class Worker:
                 blocked_max=concurrency if blocked_max is None else blocked_max,
                 fail_store=fail_store,
                 drain_timeout=self._setting(tracker, "drain_timeout"),
+                has_fixed_identity=tracker.identity != tracker._generated_identity,
             )
             resources.sessions.append(session)
             if self.register_schedules and tracker.register_schedules and (tracker._schedules or tracker.schedule_set):

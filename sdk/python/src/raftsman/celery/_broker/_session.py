@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import base64
-import functools
 import logging
 import threading
 from typing import Any, Callable
 
-from ..._api._operation import post
 from ..._api._request import Request
-from ..._api._transport import RequestAborted
 from ..._encoding._time_format import now
 from ..._runtime._event_loop import JobLoop
 from ..._runtime._execution import Execution, StopCause
@@ -26,7 +23,6 @@ logger = logging.getLogger("raftsman")
 
 #: The reason of a stop request for an execution that the cluster has already taken back.
 _RECLAIMED = "reclaimed"
-_LATE_SUCCESS = "the task succeeded after its worker had lost contact with the cluster"
 _ANY_KIND: dict[str | None, JobFunction] = {None: JobFunction(lambda: None, None, False, ())}
 
 
@@ -61,12 +57,9 @@ class Delivery(Execution):
         self.is_started, self._start_time = True, now()
 
     def succeed(self, result: str | bytes = b"") -> None:
-        """Ends the run as SUCCEEDED. If the cluster has reclaimed a task's execution by then, its dead run is dismissed."""
+        """Ends the run as SUCCEEDED."""
         data = truncate_middle(result, self._limits[0]).encode() if isinstance(result, str) else result
-        with self.lock:
-            if self.is_task and not self.has_ended:
-                self.session.dismiss_if_stale(self)
-            self._end({"action": "EXECUTE_SUCCESS", "result_base64": base64.b64encode(data).decode()})
+        self._end({"action": "EXECUTE_SUCCESS", "result_base64": base64.b64encode(data).decode()})
 
     def fail(self, error: str, action: str = "EXECUTE_EXCEPTION", origin: dict[str, Any] | None = None) -> None:
         """Ends the run as DEAD, or as CANCELLED if its job was cancelled."""
@@ -129,6 +122,15 @@ class Delivery(Execution):
             if self.on_kill:
                 self.on_kill()
 
+    def end_with(self, outcome: dict[str, Any], on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:  # noqa: ARG002
+        """Ends the execution without handing the message to a consumer."""
+        self._end(outcome)
+
+    @property
+    def needs_lease(self) -> bool:
+        """`on_stop` decides, because that depends on the task."""
+        return True
+
     @property
     def was_interrupted(self) -> bool:
         """Whether the execution goes back to the cluster."""
@@ -162,7 +164,6 @@ class QueueSession(Session):
         self.cluster, self.node_group, self.threads = cluster, identity_fields["node_group"], WorkerPool("raftsman-celery")
         self._capacity, self._on_delivery = capacity, on_delivery
         self.has_ended, self.is_cancelled = threading.Event(), False
-        self._dismissals: list[threading.Thread] = []
         super().__init__(
             cluster.transport,
             identity_fields,
@@ -174,6 +175,7 @@ class QueueSession(Session):
             blocked_max=capacity(),
             fail_store=None,
             drain_timeout=float("inf"),
+            has_fixed_identity=False,
         )
         self.lock, self.identity = self._changed, self._identity_fields
 
@@ -185,8 +187,6 @@ class QueueSession(Session):
             if self._slots and self._group:
                 with self.lock:
                     self._slots.remove_group(self._group)
-            for dismissal in self._dismissals:
-                dismissal.join()
             self.threads.close()
             self.has_ended.set()
 
@@ -199,23 +199,6 @@ class QueueSession(Session):
         """Returns the deliveries that have not ended."""
         with self.lock:
             return [execution for execution in self._running.values() if isinstance(execution, Delivery)]
-
-    def dismiss_if_stale(self, delivery: Delivery) -> None:
-        """Takes the run out of the dead queue if its result arrives too late, so that nobody retries it."""
-        self._reporter.on_stale[delivery.id] = functools.partial(self._start_dismissal, delivery.run_id)
-
-    def _start_dismissal(self, run_id: str) -> None:
-        thread = threading.Thread(target=self._dismiss, args=(run_id,), name="raftsman-dismissal", daemon=True)
-        thread.start()
-        self._dismissals = [*(other for other in self._dismissals if other.is_alive()), thread]
-
-    def _dismiss(self, run_id: str) -> None:
-        job_id, _, number = run_id.partition("/")
-        request = post("jobs", job_id, "runs", number, "dismiss", body={"reason": _LATE_SUCCESS})
-        try:
-            self.cluster.transport.send(request, None, self._closed)
-        except (RaftsmanError, RequestAborted) as error:
-            logger.warning("cannot dismiss run %s, although %s: %r", run_id, _LATE_SUCCESS, error)
 
     def _usable_slots(self) -> int:
         return self._capacity()

@@ -161,7 +161,8 @@ class TaskRun:
                 self._inbox.put(self._announce_revoked)
             return
         # No other worker will repeat a task that is acknowledged early, so it may finish without a lease.
-        needs_lease = self._request.task.acks_late and not is_counted(self._request.pid)
+        is_repeatable = self._request.task.acks_late and not delivery.push.get("at_most_once")
+        needs_lease = is_repeatable and not is_counted(self._request.pid)
         may_finish = reason == _queues.REVOKE_REASON or (cause is StopCause.CUT_OFF and not needs_lease)
         if not may_finish and self._stop_cause is None:
             self._stop_cause, self._grace, delivery.kill_at = cause, grace, 0.0
@@ -174,6 +175,7 @@ class TaskRun:
             self._delivery.kill_at = 0.0
             return
         self._signal = signal.SIGKILL if self._signal else signal.SIGTERM
+        self._delivery.job._stop_observed = True
         self._terminate_process(self._request.pid, self._signal)
         if self._signal == signal.SIGTERM:
             logger.warning("ending the process of task %s (%s)", self._request, self._stop_cause.value)
