@@ -94,7 +94,7 @@ class Runner:
         self.dns = FakeDns(folder) if case.has_host_names else None
         if self.dns:
             self.cluster.addresses = [f"n{node}.test:{listener.port}" for node, listener in enumerate(self.listeners, 1)]
-        self.variables: Json = {"dir": str(folder / "results"), "file": str(folder / "released"), "token_file": str(self.token_file)}
+        self.variables: Json = {"dir": str(folder / "results"), "hold_file": str(folder / "released"), "token_file": str(self.token_file)}
         self.drivers: list[Driver] = []
         self.part: Part | None = None
         # The indexes of the driver's lines that a step has matched.

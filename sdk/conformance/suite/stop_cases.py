@@ -129,8 +129,8 @@ def running_once() -> Part:
     """The first attempt to store the result fails, and must be repeated although the job is stopped."""
     return Part("running once", [
         {"cluster": {"limits": {"terminate_grace": LONG_LEASE}}}, *start("charge"), {"inject": "OUTCOME_UNKNOWN", "call": WRITE},
-        run("charge", {**once("charge"), "calls": [{"op": "hold", "file": "$file"}]}), event("effect", "charge"), *cancel_unnoticed("charge"),
-        {"release": "$file"}, event("called", "charge", op="once"), delivered(WRITE, name="charge"),
+        run("charge", {**once("charge"), "calls": [{"op": "hold", "file": "$hold_file"}]}), event("effect", "charge"), *cancel_unnoticed("charge"),
+        {"release": "$hold_file"}, event("called", "charge", op="once"), delivered(WRITE, name="charge"),
         send("throw", execution="$charge", error="stopped"), delivered("completed", execution="$charge")])
 
 
