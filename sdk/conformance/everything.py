@@ -40,7 +40,7 @@ def main() -> int:
     exit_on_signals()
     raftsman, is_quick = arguments.raftsman.resolve(), arguments.quick
     sdks = [Sdk.at(folder.resolve()) for folder in arguments.sdk]
-    complete = [sdk for sdk in sdks if not sdk.limits]
+    complete = [sdk for sdk in sdks if sdk.is_complete]
     if is_quick:
         sdks = complete or parser.error("--quick does not run limited drivers; name one of the five SDKs")
     # Separate processes keep the mock clusters from waiting for one interpreter lock.

@@ -59,7 +59,7 @@ def main() -> int:
 
 def run_part(part: str, sdks: list[Sdk], raftsman: Path, words: Sequence[str] = (), *, full_size: bool = False) -> bool:
     """Returns whether the part passed. Otherwise its logs are kept."""
-    applicable = [sdk for sdk in sdks if not sdk.limits or part == "values" or (part == "schedules" and "submit" not in sdk.limits)]
+    applicable = [sdk for sdk in sdks if sdk.is_complete or part == "values" or (part == "schedules" and "submit" not in sdk.limits)]
     if not applicable:
         print(f"{part}: no case applies to these drivers", flush=True)
         return True

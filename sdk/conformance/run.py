@@ -99,7 +99,7 @@ def check(sdk: Sdk, *, is_quick: bool) -> bool:
         unknown = QUICK_CASES - {case.name for case in all_cases(sdk)}
         assert not unknown, f"QUICK_CASES names cases that do not exist: {unknown}"
         tests = [test for test in tests if test.case.is_story or test.case.name in QUICK_CASES]
-    elif not sdk.limits:
+    elif sdk.is_complete:
         tests += mutant_tests(sdk)
     DURATIONS.clear()
     passed = run_tests(sdk.name, tests)

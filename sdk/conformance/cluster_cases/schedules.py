@@ -36,7 +36,7 @@ def run(sdks: list[Sdk], raftsman: Path, folder: Path, words: Sequence[str]) -> 
         for case in RULES["cases"]:
             for server in case.get("servers", ["current"]):
                 for sdk in sdks:
-                    if not sdk.limits:
+                    if sdk.is_complete:
                         cases[f"{sdk.name}: {case['name']} ({server} server)"] = partial(check, sdk, case, server, f"{sdk.name}-{len(cases)}")
         for sdk in sdks:
             if "submit" not in sdk.limits:

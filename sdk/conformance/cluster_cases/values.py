@@ -28,7 +28,7 @@ from .typed_jobs import (
 
 def run(sdks: list[Sdk], raftsman: Path, folder: Path, words: Sequence[str]) -> bool:
     with typed_jobs(raftsman, folder) as jobs:
-        programs = [jobs.start(sdk) for sdk in sdks if not sdk.limits]
+        programs = [jobs.start(sdk) for sdk in sdks if sdk.is_complete]
         cases: dict[str, Callable[[], object]] = {}
         for submitter, worker in itertools.product(programs, repeat=2):
             for case in values_of(submitter.sdk.name):

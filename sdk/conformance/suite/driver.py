@@ -33,6 +33,11 @@ class Sdk:
     limits: dict[str, str] = field(default_factory=dict)
     speaks: str = "http"
 
+    @property
+    def is_complete(self) -> bool:
+        """Whether the driver has every command and event, although single cases may not apply to it."""
+        return all(limit.startswith("case:") for limit in self.limits)
+
     @staticmethod
     def at(folder: Path) -> Sdk:
         settings = json.loads(os.path.expandvars((folder / "conformance.json").read_text()))
