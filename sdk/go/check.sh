@@ -10,7 +10,7 @@ cd "$(dirname "$0")"
 PATH=$(./find-go.sh):$PATH
 # The tests mostly wait for the cluster.
 PARALLEL_TESTS=16
-QUICK_FILES=({checkpoint,codec,docs,error_origin,execution,failure,job_handle,secret_payload,submit,workflow}_test.go)
+QUICK_FILES=({checkpoint,codec,docs,error_origin,execution,failure,job_handle,secret_payload,stop,submit,workflow}_test.go)
 VERSION=v0.1.0
 
 module=$(go list -m)

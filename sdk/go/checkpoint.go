@@ -25,27 +25,27 @@ var ErrSignalTimeout = errors.New("timed out waiting for the signal")
 // A name may be used once in an execution. Calls with different names may run concurrently. The function must not wait, snooze, emit
 // items or call [Execution.Continue].
 //
-// Once the job was asked to stop, Once starts no function, unless ctx is detached from the job's context, as by [context.WithoutCancel].
-// Use such a context only for cleanup.
+// After a stop request, Once starts no function unless ctx comes from [Cleanup]. A running function has most of the grace period before
+// its own context ends. If it has used that context by then, its result is not stored.
 func Once[T any](ctx context.Context, job *Execution, name string, function func(context.Context) (T, error)) (T, error) {
-	data, err := job.once(ctx, name, func(ctx context.Context) (any, error) { return function(ctx) })
-	if err != nil && job.ctx != nil && job.ctx.Err() != nil {
-		job.checkpoints.open.incomplete.Store(ctx.Value(onceKey{}), true)
+	data, err := job.once(unwatched(ctx), name, func(ctx context.Context) (any, error) { return function(ctx) })
+	if err != nil {
+		job.noteFailedCall(ctx)
 	}
 	return decodeCheckpoint[T](job, name, data, err)
 }
 
-// Save replaces the cursor of this name, and returns after the commit. If ctx has ended, it still tries for a second to store the
-// value, and then returns an error in either case.
+// Save replaces the cursor of this name, and returns after the commit. After a stop request, it stores nothing and returns an error,
+// unless ctx comes from [Cleanup].
 func (e *Execution) Save(ctx context.Context, name string, value any) error {
-	sequence, err := e.nextSequence(ctx, name)
-	if err != nil {
-		return err
+	err := e.save(unwatched(ctx), name, value)
+	if err != nil && e.isStopped() {
+		e.noteFailedCall(ctx)
+		if ctx.Value(onceKey{}) == nil {
+			e.contextUses.Add(1) // The caller may be any running Once function, with the context of the job.
+		}
 	}
-	if _, err := e.storeValue(ctx, name, value, sequence); err != nil {
-		return err
-	}
-	return ctx.Err()
+	return err
 }
 
 // Load returns the last value of [Execution.Save], or the zero value and false if there is none.
@@ -119,7 +119,7 @@ func (e *Execution) Snooze(ctx context.Context, delay time.Duration) error {
 // AtMostOnce makes this the last execution of the run, like [Options.AtMostOnce]. Begin the protected work only if it returns nil,
 // which it does after the commit. The run cannot wait afterwards.
 func (e *Execution) AtMostOnce(ctx context.Context) error {
-	c := &e.checkpoints
+	c, ctx := &e.checkpoints, unwatched(ctx)
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if err := e.checkCanStart(ctx); err != nil {
@@ -127,6 +127,11 @@ func (e *Execution) AtMostOnce(ctx context.Context) error {
 	}
 	c.order.isMarked.Store(true)
 	_, err := e.write(ctx, checkpointWrite{operation: "at_most_once"})
+	if err == nil {
+		c.isAtMostOnce.Store(true)
+	} else {
+		e.noteFailedCall(ctx)
+	}
 	return err
 }
 

@@ -21,11 +21,10 @@ type openCalls struct {
 	mutex sync.Mutex
 	onces []string // The Once calls that may have started their function.
 
-	// incomplete has the names of the Once calls, or nil for the job itself, in which a Once has failed after a stop request.
+	// incomplete has the names of the Once calls in which a checkpoint call has failed after a stop request.
 	incomplete sync.Map
 
-	// hasSkippedWork is set when a stop has kept work from starting.
-	hasJobReturned, hasJobFailed, hasSkippedWork atomic.Bool
+	hasJobReturned, hasJobFailed atomic.Bool
 }
 
 func (o *openCalls) addOnce(name string) {
@@ -46,11 +45,9 @@ func (o *openCalls) running() []string {
 	return slices.Clone(o.onces)
 }
 
-// checkCanStartOnce lets cleanup start after a stop. Cleanup has a context that has outlived that of the job.
+// checkCanStartOnce lets cleanup start after a stop.
 func (e *Execution) checkCanStartOnce(ctx context.Context) error {
-	// Unlike Err, Cause waits until the end of the job's context has reached the contexts that are derived from it.
-	isCleanup := e.ctx != nil && context.Cause(e.ctx) != nil && ctx.Err() == nil
-	if isCleanup && !e.checkpoints.open.hasJobFailed.Load() {
+	if isCleanup(ctx) && ctx.Err() == nil && !e.checkpoints.open.hasJobFailed.Load() {
 		return nil
 	}
 	return e.checkCanStart(ctx)
@@ -59,8 +56,8 @@ func (e *Execution) checkCanStartOnce(ctx context.Context) error {
 // checkCanStart also applies to a context that is detached from that of the job.
 func (e *Execution) checkCanStart(ctx context.Context) error {
 	open := &e.checkpoints.open
-	if e.ctx != nil && e.ctx.Err() != nil {
-		open.hasSkippedWork.Store(true)
+	if e.isStopped() {
+		e.hasSeenStop.Store(true)
 		return e.ctx.Err()
 	}
 	if open.hasJobFailed.Load() {
@@ -69,20 +66,12 @@ func (e *Execution) checkCanStart(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// checkIsComplete rejects a cursor or an enclosing result that would hide unfinished work from the next execution.
-func (e *Execution) checkIsComplete(ctx context.Context) error {
-	if _, found := e.checkpoints.open.incomplete.Load(ctx.Value(onceKey{})); found {
-		return e.checkCanStart(ctx)
-	}
-	return nil
-}
-
 // settleCheckpoints returns the error that decides the outcome. After a failure, it lets the open Once calls store their results.
 func (e *Execution) settleCheckpoints(err error, grace time.Duration) error {
 	c, open := &e.checkpoints, &e.checkpoints.open
 	switch {
 	case c.haltOr(err) != nil:
-	case open.hasSkippedWork.Load():
+	case e.wasTold():
 		err = e.ctx.Err()
 	case c.order.hasReceiveLost():
 		err = Failed("the job left a Receive unfinished after a timer; " + raceAdvice)

@@ -1,6 +1,6 @@
 // The checkpoints of one execution. Once it has parked or broken a rule, every further call returns the same error, which also becomes
 // the outcome even if the job ignores it. After a stop or a failure no Once starts its function, except for cleanup after a stop. One that
-// has started still stores its result.
+// has started still stores its result, unless the stop has interrupted it.
 
 package raftsman
 
@@ -32,8 +32,8 @@ type checkpointState struct {
 	open  openCalls
 	order waitOrder
 
-	// Only a run on a cluster may restart, so a simulation may have neither of these set.
-	hasAtMostOnceOption, mayRestart bool
+	// isAtMostOnce is set by the job's option, or when the cluster has confirmed the mark.
+	isAtMostOnce atomic.Bool
 
 	// mutex is held while a wait is sent, so that no Once starts whose result the parked run could not store.
 	mutex     sync.Mutex
@@ -77,8 +77,9 @@ func (e *Execution) once(ctx context.Context, name string, function func(context
 	if err := e.checkCanStartOnce(ctx); err != nil {
 		return nil, err
 	}
-	ctx = context.WithValue(ctx, onceKey{}, name)
-	value, err := function(ctx)
+	ctx, release := e.shield(context.WithValue(ctx, onceKey{}, name))
+	defer release()
+	value, err := e.callOnceFunction(ctx, name, function)
 	if err != nil {
 		return nil, err
 	}
@@ -145,6 +146,20 @@ func (e *Execution) readCursor(ctx context.Context, name string) (*Checkpoint, e
 	return entry.stored, nil
 }
 
+func (e *Execution) save(ctx context.Context, name string, value any) error {
+	if e.isStopped() && !isCleanup(ctx) {
+		return e.ctx.Err()
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	sequence, err := e.nextSequence(ctx, name)
+	if err == nil {
+		_, err = e.storeValue(ctx, name, value, sequence)
+	}
+	return err
+}
+
 func (e *Execution) nextSequence(ctx context.Context, name string) (uint64, error) {
 	e.checkpoints.mutex.Lock()
 	defer e.checkpoints.mutex.Unlock()
@@ -159,9 +174,6 @@ func (e *Execution) nextSequence(ctx context.Context, name string) (uint64, erro
 // storeValue stores a cursor, or a result if sequence is 0. It returns the value that the cluster now has.
 func (e *Execution) storeValue(ctx context.Context, name string, value any, sequence uint64) ([]byte, error) {
 	c := &e.checkpoints
-	if err := e.checkIsComplete(ctx); err != nil {
-		return nil, err
-	}
 	data, err := encodeResult(value)
 	if err != nil {
 		return nil, c.fail(fmt.Errorf("checkpoint %q: cannot encode the value: %w", name, err))

@@ -70,8 +70,8 @@ func (d Definition[P, R]) Handler(work WorkFunc[P, R]) Handler {
 			}
 			return nil, Permanent(err)
 		}
-		if d.Defaults.AtMostOnce {
-			if err := job.beginAtMostOnceFunction(ctx); err != nil {
+		if d.Defaults.AtMostOnce && job.needsMark() {
+			if err := job.AtMostOnce(ctx); err != nil {
 				return nil, err
 			}
 		}
@@ -87,17 +87,9 @@ func (d Definition[P, R]) Handler(work WorkFunc[P, R]) Handler {
 	}
 }
 
-// beginAtMostOnceFunction handles a run whose submitter may not have known the definition.
-func (e *Execution) beginAtMostOnceFunction(ctx context.Context) error {
-	switch c := &e.checkpoints; {
-	case c.hasAtMostOnceOption:
-	case e.tracker != nil && e.tracker.EnforceAtMostOnce:
-		return e.AtMostOnce(ctx)
-	case c.mayRestart:
-		e.Log("WARN", "the job is defined as at most once, but was submitted without that option and can start again;"+
-			" to protect every run, set TaskTracker.EnforceAtMostOnce")
-	}
-	return nil
+// needsMark reports whether the worker has to protect a run whose submitter did not know the definition.
+func (e *Execution) needsMark() bool {
+	return e.tracker != nil && (e.tracker.EnforceAtMostOnce || !e.tracker.isConstructed) && !e.checkpoints.isAtMostOnce.Load()
 }
 
 // AddWorker registers the function of a kind. It panics if work is nil, if the kind already has a function, or during [TaskTracker.Run].

@@ -122,7 +122,7 @@ func renderFilm(ctx context.Context, job *raftsman.Execution) error {
 	}
 	err = render(ctx, machine)
 	if err == nil || errors.Is(context.Cause(ctx), raftsman.ErrTerminated) {
-		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		cleanup, cancel := context.WithTimeout(raftsman.Cleanup(ctx), 5*time.Second)
 		defer cancel()
 		_, releaseErr := raftsman.Once(cleanup, job, "release", func(ctx context.Context) (raftsman.None, error) {
 			return raftsman.None{}, releaseMachine(ctx, machine)

@@ -73,7 +73,6 @@ func ExampleTaskTracker_Run() {
 	}
 	tracker := raftsman.NewTaskTracker(client, "trade")
 	tracker.Slots = 50
-	tracker.EnforceAtMostOnce = true
 	raftsman.AddWorker(tracker, ship, shipOrder)
 	http.Handle("/readyz", tracker.HealthHandler())
 	http.Handle("/livez", tracker.LivenessHandler())

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -57,6 +58,11 @@ type Execution struct {
 	steps       stepChannel
 	checkpoints checkpointState
 	failureHook sync.Once
+
+	grace time.Duration
+	// contextUses counts the job's uses of its context. hasSeenStop is set when a call of the SDK has reported the stop to it.
+	contextUses atomic.Uint64
+	hasSeenStop atomic.Bool
 }
 
 type executionKey struct{}
@@ -97,12 +103,13 @@ func (e *Execution) ProgressWithMessage(done, total int, message string) {
 
 // WhyStopped returns a human-readable reason once the job was asked to stop. [context.Cause] returns it as an error.
 func (e *Execution) WhyStopped() string {
-	if e.ctx == nil {
+	if !e.isStopped() {
 		return ""
 	}
+	e.contextUses.Add(1)
 	var termination *terminationError
 	switch cause := context.Cause(e.ctx); {
-	case cause == nil || cause == context.Canceled:
+	case cause == context.Canceled:
 		return ""
 	case errors.As(cause, &termination) && termination.reason != "":
 		return termination.reason
@@ -128,7 +135,7 @@ func (e *Execution) LogValue() slog.Value { return slog.StringValue(e.String()) 
 
 // begin creates the job's context. The caller must call the returned function after the job has returned.
 func (e *Execution) begin(parent context.Context, logger *slog.Logger, timeout time.Duration, limits limits) (release func()) {
-	e.startTime, e.baseLogger = time.Now(), logger
+	e.startTime, e.baseLogger, e.grace = time.Now(), logger, time.Duration(limits.Grace)
 	e.log.bytesMax, e.log.changed = limits.LogBytes, make(chan struct{}, 1)
 	e.ctx, e.cancel = context.WithCancelCause(context.WithValue(WithTrace(parent, e.Trace), executionKey{}, e))
 	stopTimer := func() {}

@@ -54,8 +54,7 @@ func (t *TaskTracker) reportFailure(job *Execution, action string, err error) {
 
 // isInterrupted reports whether an execution that ended with this action is returned to the cluster instead of failing.
 func (e *Execution) isInterrupted(action string) bool {
-	cause := context.Cause(e.ctx)
-	return action == ActionException && (cause == ErrDisconnected || cause == ErrShutdown)
+	return action == ActionException && e.isReturning()
 }
 
 // callFailureHook does nothing if an abandoned function returns at last, because its timeout has been reported.

@@ -170,7 +170,8 @@ func serveJobs(t *testing.T, jobs string) (*raftsman.TaskTracker, <-chan string)
 }
 
 func TestBlockedJobsFailAndStopTheTaskTracker(t *testing.T) {
-	tracker, reports := serveJobs(t, `{"execution":"1","kind":"echo","run_timeout":"1ms"},{"execution":"2","kind":"echo","run_timeout":"1ms"}`)
+	tracker, reports := serveJobs(t, `{"execution":"1","run_id":"1.0/0","kind":"echo","run_timeout":"1ms"},
+		{"execution":"2","run_id":"2.0/0","kind":"echo","run_timeout":"1ms"}`)
 	tracker.BlockedMax = 1
 	causes := make(chan raftsman.FailureCause, 2)
 	tracker.OnFailure = func(_ context.Context, failure raftsman.Failure) { causes <- failure.Cause }
@@ -185,7 +186,7 @@ func TestBlockedJobsFailAndStopTheTaskTracker(t *testing.T) {
 }
 
 func TestJobThatIgnoresTheShutdownIsReturned(t *testing.T) {
-	tracker, reports := serveJobs(t, `{"execution":"1","kind":"echo"}`)
+	tracker, reports := serveJobs(t, `{"execution":"1","run_id":"1.0/0","kind":"echo"}`)
 	tracker.DrainTimeout = time.Millisecond
 	ctx, stop := context.WithCancel(testContext(t))
 	done := make(chan error)
@@ -204,7 +205,7 @@ func TestInterruptedExecutionIsNotStartedAgain(t *testing.T) {
 		if body, _ := io.ReadAll(request.Body); strings.Contains(string(body), "INTERRUPTED") {
 			returns.Add(1)
 		}
-		lease, jobs := "3600s", `{"execution":"1","kind":"echo"}`
+		lease, jobs := "3600s", `{"execution":"1","run_id":"1.0/0","kind":"echo"}`
 		if returns.Load() >= 3 {
 			jobs = ""
 		}
@@ -285,7 +286,7 @@ func TestLiteralTaskTrackerEndsTheContextsOfRunningJobs(t *testing.T) {
 			return
 		}
 		fmt.Fprint(response, `{"stop_working_after":"3600s","answers":[{}],
-			"jobs":[{"execution":"1","kind":"k","run_timeout":"1ms"},{"execution":"2","kind":"k"}]}`)
+			"jobs":[{"execution":"1","run_id":"1.0/0","kind":"k","run_timeout":"1ms"},{"execution":"2","run_id":"2.0/0","kind":"k"}]}`)
 	})
 	tracker := raftsman.TaskTracker{Client: raftsman.New(address), NodeGroup: "g", Slots: 2}
 	tracker.Fallback = func(ctx context.Context, _ *raftsman.Execution) ([]byte, error) {

@@ -104,7 +104,7 @@ func (t *TaskTracker) execute(job *Execution, handler Handler, limits limits) (e
 		for i := len(t.Middleware) - 1; i >= 0; i-- {
 			handler = t.Middleware[i](handler)
 		}
-		data, err = handler(job.ctx, job)
+		data, err = handler(watchedContext{job.ctx, &job.contextUses}, job)
 		hasReturned = true
 		return err
 	})
@@ -116,6 +116,9 @@ func (t *TaskTracker) execute(job *Execution, handler Handler, limits limits) (e
 		err = fmt.Errorf("%w: %w", cause, err)
 	}
 	result := job.result(data, err, limits)
+	if result.Action == ActionFailed && job.isReturning() && job.wasTold() {
+		result.Action = ActionException // The job may have taken the stop for a permanent failure of its work.
+	}
 	if panicked := (*PanicError)(nil); errors.As(err, &panicked) {
 		result.Origin = originOfPanic(panicked.Value, panicStack)
 	} else if typed := (*typedError)(nil); errors.As(err, &typed) {

@@ -19,6 +19,10 @@ type pollRequest struct {
 	Draining bool              `json:"draining"`
 	Leave    bool              `json:"leave"`
 
+	ContinuesAtMostOnce bool `json:"continues_at_most_once"`
+	ExcludesCommands    bool `json:"excludes_commands,omitempty"`
+	FixedIdentity       bool `json:"fixed_identity,omitempty"`
+
 	HeartbeatOnly bool     `json:"heartbeat_only,omitempty"`
 	Samples       []sample `json:"samples,omitempty"`
 }

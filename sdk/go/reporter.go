@@ -196,6 +196,8 @@ func (s *session) reportShared(ctx context.Context, logs [][]byte) ([]linesAck, 
 
 type resultAck struct{ Outcome string }
 
+func (a resultAck) isStale() bool { return a.Outcome == "STALE" }
+
 // originBytesMax waits for the first poll, because a stored result can be ready before the cluster's limits are known.
 func (s *session) originBytesMax() int {
 	select {
@@ -229,7 +231,7 @@ func (s *session) complete(result executionResult) error {
 		result.Error = truncateMiddle("the cluster rejected the result: "+err.Error(), defaultLimits.ErrorBytes)
 		ack, err = alone()
 	}
-	s.warnIfStale(result, ack)
+	s.noteAck(result, ack)
 	return err
 }
 
@@ -250,12 +252,15 @@ func (s *session) completeWithLines(result executionResult, log *logBuffer) bool
 		acks, err := s.completeShared(s.ctx, [][]byte{item})
 		return append(acks, resultAck{})[0], err
 	})
-	s.warnIfStale(result, ack)
+	if err == nil {
+		s.noteAck(result, ack)
+	}
 	return err == nil
 }
 
-func (s *session) warnIfStale(result executionResult, ack resultAck) {
-	if ack.Outcome == "STALE" {
+func (s *session) noteAck(result executionResult, ack resultAck) {
+	s.attempts.acknowledge(result, ack)
+	if ack.isStale() {
 		s.logger.Warn("the result was ignored because its execution is no longer current", "run_id", result.RunID)
 	}
 }

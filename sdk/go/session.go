@@ -23,6 +23,9 @@ const (
 	returnInterrupted = "INTERRUPTED"
 )
 
+// commandKind is the kind of shell commands, which a fallback handler does not get.
+const commandKind = "sh"
+
 // firstPollWait is how long a drain waits for the first poll, whose response may have jobs to return. The cluster responds within a second.
 const firstPollWait = 1200 * time.Millisecond
 
@@ -34,6 +37,7 @@ type session struct {
 	store    *resultStore
 	results  batcher[resultAck]
 	lines    batcher[linesAck]
+	attempts attempts
 	// uploads keeps large results, log lines, items and checkpoints from crowding out the polls on a slow link.
 	uploads *flow.Window
 	// ctx outlives the context of Run, because the drain needs the cluster. It is the parent of the jobs' contexts.
@@ -71,6 +75,13 @@ type runningJob struct {
 	acceptedAt time.Time
 	// verdict receives the job's end exactly once, from whoever removes the job from session.running.
 	verdict chan verdict
+	// hasStarted is false while the execution waits for an earlier attempt of its run.
+	hasStarted atomic.Bool
+}
+
+// needsLease is false for an at-most-once job, which no other worker repeats.
+func (j *runningJob) needsLease() bool {
+	return !j.hasStarted.Load() || !j.checkpoints.isAtMostOnce.Load()
 }
 
 // verdict is a result to report, or a reason to return the execution.
@@ -86,6 +97,7 @@ func newSession(ctx context.Context, tracker *TaskTracker) *session {
 	}
 	s.ctx, s.abort = context.WithCancelCause(context.WithoutCancel(ctx))
 	s.connecting, s.stopConnecting = context.WithCancel(s.ctx)
+	s.attempts.byRun = map[string]*attempt{}
 	s.results.send, s.lines.send = s.completeShared, s.reportShared
 	s.samples = newSamples(time.Now(), s.addGauges)
 	return s
@@ -241,6 +253,8 @@ func (s *session) describe(number int) pollRequest {
 	if t.Fallback == nil {
 		request.Kinds = sortedKeys(t.Handlers)
 	}
+	request.ContinuesAtMostOnce, request.FixedIdentity = true, t.Identity != t.generatedIdentity
+	request.ExcludesCommands = len(request.Kinds) == 0 && t.Handlers[commandKind] == nil
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	request.Running, request.Owed = append(sortedKeys(s.running), sortedKeys(s.returning)...), sortedKeys(s.owed)
@@ -319,24 +333,46 @@ func (s *session) start(pushed *push, handler Handler) {
 	job.steps.backend, job.steps.isSecret = clusterSteps{s, job.ID}, pushed.IsSecret
 	job.checkpoints.needsRead, job.checkpoints.scope = pushed.HasCheckpoints, pushed.CheckpointScope
 	job.checkpoints.order.runTimeout = time.Duration(pushed.RunTimeout)
-	job.checkpoints.mayRestart = !pushed.IsAtMostOnce
-	job.checkpoints.hasAtMostOnceOption = pushed.IsAtMostOnce
+	job.checkpoints.isAtMostOnce.Store(pushed.IsAtMostOnce)
 	release := s.begin(job.Execution, time.Duration(pushed.RunTimeout))
 	s.running[job.ID] = job
 	s.spawn(func() { s.report(job.ID, &job.log, job.verdict) })
 	go func() {
 		defer release()
-		result, _ := s.tracker.execute(job.Execution, handler, limits)
-		end := verdict{result: result}
-		if job.isInterrupted(result.Action) {
-			end.returnReason = returnInterrupted
-		}
-		if !s.settle(job, end) {
+		if !s.settle(job, s.attempt(job, handler, limits)) {
 			s.mutex.Lock()
 			defer s.mutex.Unlock()
 			s.blocked--
 		}
 	}()
+}
+
+// attempt calls the job's function, unless an earlier attempt of the run on this worker does its work.
+func (s *session) attempt(job *runningJob, handler Handler, limits limits) verdict {
+	own, success, err := s.attempts.begin(job.Execution)
+	// The job has not started, so these reasons requeue even an at-most-once run.
+	switch {
+	case err == ErrShutdown:
+		return verdict{returnReason: returnDraining}
+	case err == ErrDisconnected:
+		return verdict{returnReason: returnNoSlot}
+	case err != nil:
+		s.tracker.reportFailure(job.Execution, ActionException, err)
+		return verdict{result: job.result(nil, err, limits)}
+	}
+	job.hasStarted.Store(true)
+	var end verdict
+	if success != nil {
+		job.Log("INFO", "an earlier attempt on this worker has succeeded, so this is its result")
+		end.result = job.result(success.Result, nil, limits)
+	} else {
+		end.result, _ = s.tracker.execute(job.Execution, handler, limits)
+	}
+	s.attempts.end(own, end.result)
+	if job.isInterrupted(end.result.Action) {
+		end.returnReason = returnInterrupted
+	}
+	return end
 }
 
 // begin creates the job's context, and returns the function to call after the job has returned. It requires the mutex.

@@ -70,8 +70,8 @@ func (t *TaskTracker) Simulate(ctx context.Context, simulation Simulation) (Simu
 	if previous := simulation.Previous; previous != nil {
 		job.PlannedTime, job.checkpoints.needsRead = firstOf(previous.plannedTime, job.PlannedTime), true
 	}
-	job.steps.backend, job.checkpoints.hasAtMostOnceOption = backend, request.AtMostOnce
-	job.steps.isSecret = request.SecretPayload
+	job.steps.backend, job.steps.isSecret = backend, request.SecretPayload
+	job.checkpoints.isAtMostOnce.Store(request.AtMostOnce)
 	job.isDraining = func() bool { return simulation.Draining }
 	defer job.begin(ctx, t.logger(), request.Timeout, defaultLimits)()
 	result, err := t.execute(job, handler, defaultLimits)

@@ -145,6 +145,12 @@ func (s *stepChannel) finish(ctx context.Context, jobError error) error {
 	return s.failure
 }
 
+func (s *stepChannel) hasEmitted() bool {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	return s.sent > 0 || s.continuation != nil
+}
+
 func (s *stepChannel) flush(ctx context.Context) {
 	if len(s.batch) > 0 && s.failure == nil {
 		s.send(ctx, object{"first": s.sent, "items": s.batch})

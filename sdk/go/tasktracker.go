@@ -16,8 +16,8 @@ const (
 	DefaultBlockedMax   = 8
 )
 
-// Handler is an untyped job function. It should return soon after ctx ends. An error is retried according to the job's options, unless
-// it comes from [Permanent] or [Failed]. A panic fails only its own attempt.
+// Handler is an untyped job function. It should return soon after ctx ends, and cannot succeed then if it has used ctx. An error is
+// retried according to the job's options, unless it comes from [Permanent] or [Failed]. A panic fails only its own attempt.
 type Handler func(ctx context.Context, job *Execution) ([]byte, error)
 
 // Middleware wraps every execution.
@@ -66,7 +66,7 @@ type TaskTracker struct {
 	// PruneAfter is how long a schedule must be undeclared before it is pruned. Default: 10 minutes.
 	PruneAfter time.Duration
 	// EnforceAtMostOnce calls [Execution.AtMostOnce] before each function whose definition has [Options.AtMostOnce], if the job was
-	// submitted without that option. Otherwise such a run only gets a warning, and can start again.
+	// submitted without that option. [NewTaskTracker] sets it. If you clear it, such a run can start again.
 	EnforceAtMostOnce bool
 	// Decoding determines how typed job functions receive their payloads.
 	Decoding Decoding
@@ -80,6 +80,8 @@ type TaskTracker struct {
 	isConstructed bool
 	session       atomic.Pointer[session]
 	runError      atomic.Pointer[error]
+	// generatedIdentity is the identity if that lasts only as long as the process.
+	generatedIdentity string
 	// lossyKinds holds the kinds about whose payloads the TaskTracker has warned.
 	lossyKinds sync.Map
 	// definedGroups holds the node group of each definition that names one, by kind.
@@ -97,7 +99,7 @@ type Who struct {
 func NewTaskTracker(client *Client, nodeGroup string) *TaskTracker {
 	return &TaskTracker{
 		Client: client, NodeGroup: nodeGroup, Slots: DefaultSlots, DrainTimeout: DefaultDrainTimeout, BlockedMax: DefaultBlockedMax,
-		isConstructed: true,
+		EnforceAtMostOnce: true, isConstructed: true,
 	}
 }
 
@@ -135,6 +137,7 @@ func (t *TaskTracker) run(ctx context.Context, s *session) error {
 	}
 	if t.Identity == "" {
 		t.Identity = generateIdentity()
+		t.generatedIdentity = t.Identity
 	}
 	return s.run(ctx)
 }

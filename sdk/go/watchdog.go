@@ -48,7 +48,7 @@ func (s *session) stopExpiredJobs(now time.Time) (unstoppable, overdue []*runnin
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	for _, job := range s.running {
-		if now.After(s.leaseUntil) {
+		if now.After(s.leaseUntil) && job.needsLease() {
 			job.cancel(ErrDisconnected)
 		} else if hasPassed(s.drainUntil, 0, now) {
 			job.cancel(ErrShutdown)

@@ -52,6 +52,9 @@ func (s script) run(ctx context.Context, calls []scriptCall) error {
 }
 
 func (s script) perform(ctx context.Context, call scriptCall) (value any, err error) {
+	if call.Cleanup {
+		ctx = raftsman.Cleanup(ctx)
+	}
 	switch call.Op {
 	case "once", "load", "receive", "receive_any":
 		switch call.Type {
@@ -105,9 +108,6 @@ func (s script) perform(ctx context.Context, call scriptCall) (value any, err er
 func performTyped[T any](ctx context.Context, s script, call scriptCall, describe func(T) any) (any, error) {
 	switch call.Op {
 	case "once":
-		if call.Cleanup {
-			ctx = context.WithoutCancel(ctx)
-		}
 		value, err := raftsman.Once(ctx, s.job, call.Name, func(ctx context.Context) (T, error) {
 			s.emit(object{"event": "effect", "execution": s.job.ID, "name": call.Name})
 			return buildValue(call.Type, call.Value).(T), s.run(ctx, call.Calls)

@@ -66,7 +66,7 @@ type command struct {
 	IdempotencyKey                        string   `json:"idempotency_key"`
 	FromStart                             bool     `json:"from_start"`
 	AtMostOnce                            bool     `json:"at_most_once"`
-	EnforceAtMostOnce                     bool     `json:"enforce_at_most_once"`
+	EnforceAtMostOnce                     *bool    `json:"enforce_at_most_once"`
 }
 
 type driver struct {
@@ -180,7 +180,9 @@ func (d *driver) newTracker(line command) *raftsman.TaskTracker {
 	if line.DrainTimeout != 0 {
 		tracker.DrainTimeout = time.Duration(line.DrainTimeout)
 	}
-	tracker.EnforceAtMostOnce = line.EnforceAtMostOnce
+	if line.EnforceAtMostOnce != nil {
+		tracker.EnforceAtMostOnce = *line.EnforceAtMostOnce
+	}
 	tracker.ScheduleSet, tracker.PruneAfter = line.ScheduleSet, time.Duration(line.PruneAfter)
 	tracker.Decoding = raftsman.Decoding{RetryUndecodable: line.RetryUndecodable, RejectMissingFields: line.RejectMissingFields}
 	for _, schedule := range line.Schedules {
@@ -222,7 +224,11 @@ func (d *driver) work(ctx context.Context, job *raftsman.Execution, payload []by
 		began["traceparent"] = trace.Traceparent
 	}
 	d.emit(began)
-	for stopped := ctx.Done(); ; {
+	var stopped <-chan struct{}
+	if job.Params["unwatched"] == "" {
+		stopped = ctx.Done()
+	}
+	for {
 		select {
 		case <-stopped:
 			stopped = nil
