@@ -238,6 +238,8 @@ def work(ctx: JobContext) -> bytes | None:
         elif command["do"] in ("emit", "inputs"):
             emit(answer=command["call"], **call_in_job(ctx, command))
         else:
+            if command["do"] == "throw":
+                ctx._observe_stop()  # After a stop request, the error stands for the job's reaction to it.
             emit(event="returned", execution=execution)
             return finish(command)
 

@@ -1,4 +1,4 @@
-"""Runs the PostgreSQL import of the guide to checkpoints through deploys and kills. It is here because this suite has the database."""
+"""Runs the PostgreSQL import of the guide to checkpoints through deploys and kills. This suite has the database for it."""
 
 import os
 import re

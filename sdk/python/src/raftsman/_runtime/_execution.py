@@ -262,6 +262,10 @@ class Execution:
         self._call_hooks(outcome, TimeoutError(outcome["error"]))  # Only a timeout is not returned to the cluster.
         return outcome
 
+    def mark_signalled(self) -> None:
+        """Records that a signal may have cut the work short, so that no later execution reports its success."""
+        self.job._stop_observed = True
+
     def abandon(self) -> None:
         """Records that the cluster no longer counts this execution, so that its result is discarded."""
         self.is_abandoned = True

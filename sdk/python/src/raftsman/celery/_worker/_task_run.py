@@ -175,7 +175,7 @@ class TaskRun:
             self._delivery.kill_at = 0.0
             return
         self._signal = signal.SIGKILL if self._signal else signal.SIGTERM
-        self._delivery.job._stop_observed = True
+        self._delivery.mark_signalled()
         self._terminate_process(self._request.pid, self._signal)
         if self._signal == signal.SIGTERM:
             logger.warning("ending the process of task %s (%s)", self._request, self._stop_cause.value)
