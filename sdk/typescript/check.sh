@@ -4,7 +4,7 @@
 # `check.sh --quick` runs the QUICK_TESTS.
 set -euo pipefail
 cd "$(dirname "$0")"
-QUICK_TESTS=(admin arguments batching checkpoints client error-origin failures package run-job values)
+QUICK_TESTS=(admin arguments batching checkpoints client error-origin failures package run-job stops values)
 if [ "${1:-}" = --quick ]; then set -- "${QUICK_TESTS[@]}"; fi
 # shellcheck source=sdk/typescript/tools.sh
 . ./tools.sh

@@ -43,10 +43,10 @@ async function perform(job: JobContext, call: Command, write: (event: object) =>
         await runScript(job, call.calls ?? [], write);
         return build(call.value ?? "");
       };
-      return describe(await job.once(name, work, { validate }));
+      return describe(await job.once(name, work, { validate, cleanup: call.cleanup }));
     }
     case "save":
-      return job.save(name, build(call.value ?? ""));
+      return job.save(name, build(call.value ?? ""), { cleanup: call.cleanup });
     case "load": {
       const cursor = await job.load(name, { validate });
       return cursor === undefined ? null : describe(cursor);

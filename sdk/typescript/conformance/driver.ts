@@ -157,9 +157,12 @@ function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
     payload_base64: base64(job.payload),
     traceparent: job.trace?.traceparent,
   });
-  const reportStop = () => write({ event: "asked_to_stop", execution, reason: job.signal.reason.message });
-  if (job.signal.aborted) reportStop();
-  else job.signal.addEventListener("abort", reportStop);
+  if (!job.params.unwatched) {
+    const { signal } = job;
+    const reportStop = () => write({ event: "asked_to_stop", execution, reason: signal.reason.message });
+    if (signal.aborted) reportStop();
+    else signal.addEventListener("abort", reportStop);
+  }
   return new Promise<Uint8Array>((resolve, reject) => {
     const follow = async (command: Command) => {
       if (command.do === "script") await runScript(job, command.calls, write);

@@ -65,7 +65,7 @@ export {
   step,
 } from "./steps.js";
 export type { Duration } from "./time.js";
-export type { CheckpointOptions, RaceOptions, ReceiveOptions } from "./worker/checkpoints.js";
+export type { CheckpointOptions, CleanupOptions, RaceOptions, ReceiveOptions } from "./worker/checkpoints.js";
 export { currentJob, type JobContext, type JobHandler, type StepInput } from "./worker/context.js";
 export type { FailureHook, JobFailure } from "./worker/failures.js";
 export { type Health, healthHandler } from "./worker/health.js";

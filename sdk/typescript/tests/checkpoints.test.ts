@@ -124,7 +124,7 @@ describe("checkpoints", { concurrency: true }, () => {
       await job.once("b", () => 1).catch(() => job.save("past-b", 3));
     };
     const run = await runJob(task, work, undefined, { signal: stop.signal });
-    assert.deepEqual([run.error, run.checkpoints?.map(({ name }) => name)], ["terminated", ["a", "row"]]);
+    assert.deepEqual([run.error, run.checkpoints?.map(({ name }) => name)], ["terminated", ["a"]]);
   });
 
   it("keep their exact bytes, and report a wait as parked", async (t) => {

@@ -109,6 +109,15 @@ describe("an isolated job", { concurrency: 3 }, () => {
     assert.deepEqual([failures, logged.length, (await collect(job.logs())).filter(({ text }) => /killed/.test(text))], [[], 1, []]);
   });
 
+  it("cannot turn the end of a drain into a permanent failure", async (t) => {
+    const { client, worker, failures } = await start(t);
+    const job = await client.submit(act, "declines");
+    await lineOf(job, "waiting");
+    await worker.close({ timeout: 0 });
+    assert.deepEqual(failures, []);
+    await until(async () => (await job.get()).state === "READY");
+  });
+
   it("is killed if it ignores its timeout, and does not count as blocked", async (t) => {
     const results: NonNullable<Body["results"]> = [];
     const addresses = await fakeJobTracker(t, (_, body) => {

@@ -20,12 +20,14 @@ describe("a worker", { concurrency: true }, () => {
     assert.match(logged.join("\n"), new RegExp(`task ${job.id}/0 attempt 1 .*disk on fire\\n +at .*worker.test.js`));
   });
 
-  it("aborts the signal at the run timeout", async (t) => {
+  it("aborts the signal at the run timeout, which the job cannot turn into a success", async (t) => {
     const { client, newWorker } = fixture(t);
+    const codes: string[] = [];
     await newWorker()
-      .handle(task, (job) => untilAborted(job.signal).catch((reason: Stopped) => reason.code))
+      .handle(task, (job) => untilAborted(job.signal).catch((reason: Stopped) => codes.push(reason.code)))
       .start();
-    assert.equal(await (await client.submit(task, undefined, { timeout: 100 })).result(), "TIMED_OUT");
+    await assert.rejects((await client.submit(task, undefined, { timeout: 100 })).result(), { state: "DEAD", error: /run timeout/ });
+    assert.deepEqual(codes, ["TIMED_OUT"]);
   });
 
   it("is healthy only between connecting and draining, and finishes its jobs first", async (t) => {

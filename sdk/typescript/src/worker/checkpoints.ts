@@ -1,9 +1,8 @@
 /**
  * The checkpoints of one execution. Once it has parked or broken a rule, every further call throws the same error, which also becomes
- * the outcome even if the job catches it. After a stop or a failure no `once` starts its function, but one that has started still stores
- * its result.
+ * the outcome even if the job catches it. After a failure no `once` starts its function. After a stop no `once` starts and no `save`
+ * stores, except for cleanup. A `once` that has started still stores its result, unless the stop has interrupted it.
  */
-import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { checkCodec, checkValidator } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
@@ -15,6 +14,7 @@ import { type Duration, formatDuration, onAbort } from "../time.js";
 import type { LogWriter } from "./job-log.js";
 import { checkSignals, defaultName, isMember, type Received, toWait } from "./receive-any.js";
 import type { StepCall } from "./step-channel.js";
+import type { Stops } from "./stops.js";
 import { flatten, HEAD_START_MS, IDLE_WARNING, RACE_ADVICE, TICK_MS, WaitOrder } from "./wait-order.js";
 
 /** The encoding and validation of a checkpoint's value. */
@@ -23,6 +23,12 @@ export interface CheckpointOptions<Value> {
   codec?: Codec<Value>;
   /** Checks the stored value each time it is decoded. An invalid value fails the run without a retry. */
   validate?: Validator<Value, unknown>;
+}
+
+/** The marker of the calls that a stop request does not prevent. */
+export interface CleanupOptions {
+  /** Whether the call works after a stop request. This includes the calls inside such a `once`, whose `job.signal` is never aborted. */
+  cleanup?: boolean;
 }
 
 /** The options of a wait that may lose a race. */
@@ -53,21 +59,19 @@ interface Entry {
 const NAMES_MAX = 1000;
 const NAME_BYTES_MAX = 128;
 const VALUE_BYTES_MAX = 65_536;
-/** How long finished work may take to be stored after a stop request. It is shorter than the grace period of a drain. */
+/** The least time that finished work has to be stored after a stop request. It is shorter than the grace period of a drain. */
 const STORE_GRACE_MS = 1000;
 /** The limit of a wait's pause for one `once`. It ends a deadlock. */
 const ONCE_PAUSE_MS_MAX = 600_000;
 
 const VALUE_CHECKS: is.Checks<CheckpointOptions<unknown>> = { codec: checkCodec, validate: checkValidator };
+const WRITE_CHECKS: is.Checks<CheckpointOptions<unknown> & CleanupOptions> = { ...VALUE_CHECKS, cleanup: is.boolean };
 const RACE_CHECKS: is.Checks<RaceOptions> = { abortSignal: is.signal };
 const RECEIVE_CHECKS: is.Checks<ReceiveOptions<unknown>> = { name: is.string, timeout: is.anything, ...VALUE_CHECKS, ...RACE_CHECKS };
 const checkName = is.satisfying(
   `1 to ${NAME_BYTES_MAX} bytes of printable text`,
   (name) => typeof name === "string" && /^[^\p{Cc}\p{Surrogate}]+$/u.test(name) && Buffer.byteLength(name) <= NAME_BYTES_MAX,
 );
-
-/** The name of the `once` whose function is calling. */
-const enclosingOnce = new AsyncLocalStorage<string>();
 
 export class Checkpoints {
   /** The error that has ended the execution. */
@@ -79,13 +83,10 @@ export class Checkpoints {
   readonly #nested = new Map<string, { after: number; last: number }>();
   #onceCount = 0;
   readonly #order: WaitOrder;
+  private readonly signal: AbortSignal;
   #hasJobReturned = false;
   /** What calls throw after the job's function has failed. */
   #closed?: Error;
-  /** Whether a stop has kept work from starting. */
-  #hasSkippedWork = false;
-  /** The `once` calls, or `undefined` for the job itself, in which a `once` has failed after a stop request. */
-  readonly #incomplete = new Set<string | undefined>();
   /** Calls take turns, so that no `once` starts while a wait may be parking the run. A `once` needs its turn only to start. */
   #turn: Promise<unknown> = Promise.resolve();
 
@@ -93,34 +94,39 @@ export class Checkpoints {
     private needsRead: boolean,
     private readonly call: StepCall,
     private readonly log: LogWriter,
-    private readonly signal: AbortSignal,
+    private readonly stops: Stops,
     runTimeoutMs: number,
   ) {
+    this.signal = stops.request;
     this.#order = new WaitOrder(runTimeoutMs);
   }
 
-  async once<Value>(name: string, work: () => Value | PromiseLike<Value>, options: CheckpointOptions<Value>): Promise<Value> {
-    const subject = subjectOf(name);
+  async once<Value>(
+    name: string,
+    work: () => Value | PromiseLike<Value>,
+    options: CheckpointOptions<Value> & CleanupOptions,
+  ): Promise<Value> {
+    const [subject, isCleanup] = [subjectOf(name), this.#isCleanup(options)];
     const claimed = await this.#inTurn(subject, async () => {
       is.callable(work, "work");
-      is.checkOptions(options, VALUE_CHECKS);
+      is.checkOptions(options, WRITE_CHECKS);
+      if (isCleanup) await this.#readForCleanup();
       const entry = await this.#claim(name, "RESULT");
       this.#releaseNested(name);
       entry.onceNumber = ++this.#onceCount;
-      if (entry.stored) this.#checkCanStart();
+      if (entry.stored) this.#checkCanStart({ isCleanup });
       else this.#reserve(name);
       return entry;
     });
     if (!claimed.stored) {
       try {
-        this.#checkCanStart();
-        const value = await enclosingOnce.run(name, work);
-        this.#checkIsComplete(name);
+        this.#checkCanStart({ isCleanup });
+        const value = await this.stops.runOnce({ name, isCleanup }, work);
         claimed.stored = await this.#haltOnError(subject, () => this.#store(subject, { name, result: encode(value, options) }));
       } catch (error) {
         this.#entries.delete(name);
         this.#nested.set(name, { after: claimed.onceNumber ?? 0, last: this.#onceCount });
-        if (this.signal.aborted) this.#incomplete.add(enclosingOnce.getStore());
+        this.stops.noteReported();
         throw error;
       } finally {
         this.#onces.delete(name);
@@ -129,19 +135,19 @@ export class Checkpoints {
     return this.#decode(claimed.stored, options);
   }
 
-  async save<Value>(name: string, value: Value, options: CheckpointOptions<Value>): Promise<void> {
-    const subject = subjectOf(name);
+  async save<Value>(name: string, value: Value, options: CheckpointOptions<Value> & CleanupOptions): Promise<void> {
+    const [subject, isCleanup] = [subjectOf(name), this.#isCleanup(options)];
     await this.#guard(subject, async () => {
-      is.checkOptions(options, VALUE_CHECKS);
-      this.#checkIsComplete(enclosingOnce.getStore());
+      is.checkOptions(options, WRITE_CHECKS);
       // The caller may change the value before this call has its turn.
       const encoded = encode(value, options);
       await this.#inTurn(subject, async () => {
+        if (isCleanup) await this.#readForCleanup();
+        else this.stops.throwIfStopped();
         const entry = await this.#claim(name, "CURSOR");
         entry.stored = await this.#store(subject, { name, cursor: { ...encoded, sequence: ++entry.sequence } });
       });
     });
-    this.signal.throwIfAborted();
   }
 
   async load<Value>(name: string, options: CheckpointOptions<Value>): Promise<Value | undefined> {
@@ -214,7 +220,6 @@ export class Checkpoints {
   /** Throws if the job has returned although its calls are incomplete. */
   checkCanSucceed(): void {
     if (this.halt) throw this.halt;
-    if (this.#hasSkippedWork) throw this.signal.reason;
     if (this.#order.hasReceiveLost) throw new Failed(`the job left a receive unfinished after a timer; ${RACE_ADVICE}`);
     this.#hasJobReturned = true;
   }
@@ -227,8 +232,8 @@ export class Checkpoints {
 
   /** Items do not survive an execution, so those of a `once` would be lost when a later execution skips it. */
   checkEmit(): void {
-    const name = enclosingOnce.getStore();
-    if (name === undefined || !this.#onces.has(name)) return;
+    const name = this.stops.enclosing?.name;
+    if (name === undefined) return;
     this.halt ??= new Failed(`${subjectOf(name)}: cannot emit inside once, which a later execution skips; emit after it`);
     throw this.halt;
   }
@@ -252,20 +257,18 @@ export class Checkpoints {
     onces.add(name);
   }
 
-  /** A cursor or an enclosing result would hide the unfinished work from the next execution. */
-  #checkIsComplete(once: string | undefined): void {
-    if (this.#incomplete.has(once)) this.#checkCanStart();
+  #isCleanup(options?: CleanupOptions): boolean {
+    return Boolean(options?.cleanup || this.stops.enclosing?.isCleanup);
   }
 
-  #checkCanStart(): void {
+  #checkCanStart({ isCleanup = false } = {}): void {
     if (this.#closed) throw this.#closed;
-    this.#hasSkippedWork ||= this.signal.aborted;
-    this.signal.throwIfAborted();
+    if (!isCleanup) this.stops.throwIfStopped();
   }
 
   /** A snooze has no kind. */
   async #waitFor(name: string, kind: "WAIT" | "SIGNAL" | undefined, race: RaceOptions, encodeFields: () => Fields): Promise<Checkpoint> {
-    const [subject, enclosing] = [kind ? subjectOf(name) : "snooze", enclosingOnce.getStore()];
+    const [subject, enclosing] = [kind ? subjectOf(name) : "snooze", this.stops.enclosing?.name];
     const wait = await this.#guard(subject, async () => ({ name, ...encodeFields() }));
     this.#order.open.add(wait);
     this.#order.noteActivity(TICK_MS);
@@ -334,11 +337,15 @@ export class Checkpoints {
     return entry;
   }
 
-  async #read(): Promise<void> {
+  async #readForCleanup(): Promise<void> {
+    if (this.needsRead) await this.#outlastingStop((signal) => this.#read(signal));
+  }
+
+  async #read(signal = this.signal): Promise<void> {
     let token: string | undefined;
     do {
       const page: { checkpoints?: Checkpoint[]; nextPageToken?: string } = toRecord(
-        await this.call("checkpoints/read", { page_token: token }),
+        await this.call("checkpoints/read", { page_token: token }, signal),
       );
       for (const stored of page.checkpoints ?? []) {
         this.#order.remember(stored);
@@ -350,14 +357,18 @@ export class Checkpoints {
   }
 
   /** Writes finished work, which is worth storing even after a stop request. */
-  async #store(subject: string, fields: Fields): Promise<Checkpoint> {
+  #store(subject: string, fields: Fields): Promise<Checkpoint> {
+    return this.#outlastingStop((signal) => this.#write(subject, fields, signal));
+  }
+
+  async #outlastingStop<T>(request: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const extended = new AbortController();
     let timer: NodeJS.Timeout | undefined;
     const detach = onAbort(this.signal, () => {
-      timer = setTimeout(() => extended.abort(this.signal.reason), STORE_GRACE_MS);
+      timer = setTimeout(() => extended.abort(this.signal.reason), Math.max(this.stops.shieldMs, STORE_GRACE_MS));
     });
     try {
-      return await this.#write(subject, fields, extended.signal);
+      return await request(extended.signal);
     } finally {
       detach();
       clearTimeout(timer);
@@ -402,6 +413,7 @@ export class Checkpoints {
     try {
       return await action();
     } catch (error) {
+      this.stops.noteReported();
       if ((this.#closed && error === this.#closed) || (this.signal.aborted && error === this.signal.reason)) throw error;
       this.halt ??= new Failed(`${subject}: ${messageOf(error)}`, { cause: error });
       throw this.halt;

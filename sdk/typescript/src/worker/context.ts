@@ -12,11 +12,12 @@ import type { TraceContext } from "../options.js";
 import { shared } from "../process.js";
 import { type Continuation, type StepRef, stepName } from "../steps.js";
 import { type Duration, milliseconds } from "../time.js";
-import { type CheckpointOptions, Checkpoints, type RaceOptions, type ReceiveOptions } from "./checkpoints.js";
+import { type CheckpointOptions, Checkpoints, type CleanupOptions, type RaceOptions, type ReceiveOptions } from "./checkpoints.js";
 import type { LogWriter } from "./job-log.js";
-import type { Push } from "./protocol.js";
+import type { Limits, Push } from "./protocol.js";
 import type { Received } from "./receive-any.js";
 import type { StepChannel } from "./step-channel.js";
+import { Stops } from "./stops.js";
 
 /** A job's function. It returns the result or further steps. An exception is retried; see also `Failed` and `Later`. */
 export type JobHandler<Payload, Result> = (job: JobContext<Payload>) => Result | Continuation | Promise<Result | Continuation>;
@@ -67,6 +68,7 @@ export class JobContext<Payload = unknown> {
   readonly #log: LogWriter;
   readonly #channel: StepChannel;
   readonly #isDraining: () => boolean;
+  readonly #stops: Stops;
   #checkpoints?: Checkpoints;
 
   /** @internal */
@@ -74,10 +76,10 @@ export class JobContext<Payload = unknown> {
     push: Push,
     /** The decoded and validated payload. */
     readonly payload: Payload,
-    /** Aborted after a cancellation, the run timeout, a lost connection or the drain timeout. Its reason is a `Stopped`. */
-    readonly signal: AbortSignal,
-    output: { log: LogWriter; channel: StepChannel; member?: Member; isDraining(): boolean },
+    stopRequest: AbortSignal,
+    output: { log: LogWriter; channel: StepChannel; limits: Limits; member?: Member; isDraining(): boolean },
   ) {
+    this.#stops = new Stops(stopRequest, milliseconds(output.limits.terminate_grace));
     this.#member = output.member;
     this.jobId = push.job_id;
     this.runId = push.run_id;
@@ -92,6 +94,19 @@ export class JobContext<Payload = unknown> {
     this.#log = output.log;
     this.#channel = output.channel;
     this.#isDraining = output.isDraining;
+  }
+
+  /**
+   * Aborted after a cancellation, the run timeout, a lost lease or the drain timeout. Its reason is a `Stopped`. A job that has taken the
+   * signal cannot succeed after that. Inside `once`, this is another signal, which is aborted after most of the grace period.
+   */
+  get signal(): AbortSignal {
+    return this.#stops.takeSignal();
+  }
+
+  /** @internal */
+  get stops(): Stops {
+    return this.#stops;
   }
 
   /** @internal Names this execution in its submits, which a full node group still accepts. */
@@ -171,8 +186,12 @@ export class JobContext<Payload = unknown> {
       (typeof step !== "string" && step.decodeResult) || ((bytes: Buffer) => new ValueType<Result, Result>("input").decode(bytes));
     let token: string | undefined;
     do {
+      const request = { step: stepName(step), page_size: INPUT_PAGE_SIZE, page_token: token };
       const page: InputPage = toRecord(
-        await this.#channel.call("inputs", { step: stepName(step), page_size: INPUT_PAGE_SIZE, page_token: token }),
+        await this.#channel.call("inputs", request).catch((error) => {
+          this.#stops.noteReported();
+          throw error;
+        }),
       );
       for (const { result = Buffer.alloc(0), ...input } of page.inputs ?? []) {
         const child = `child ${input.index} of step ${input.step}`;
@@ -193,13 +212,19 @@ export class JobContext<Payload = unknown> {
    * An exception is not stored. If the worker is lost before the result is stored, `work` runs again; see `checkpointKey`.
    *
    * A name may be used once in an execution. Calls with different names may run concurrently. `work` must not wait, snooze or emit.
+   *
+   * After a stop request, it throws `Stopped` unless `cleanup` is set. A running `work` is stored unless its signal has interrupted it.
    */
-  once<Value>(name: string, work: () => Value | PromiseLike<Value>, options: CheckpointOptions<Value> = {}): Promise<Value> {
+  once<Value>(
+    name: string,
+    work: () => Value | PromiseLike<Value>,
+    options: CheckpointOptions<Value> & CleanupOptions = {},
+  ): Promise<Value> {
     return this.#openCheckpoints().once(name, work, options);
   }
 
-  /** Replaces a cursor, and resolves after the commit. After a stop request, it still tries for a second, and then throws in either case. */
-  save<Value>(name: string, value: Value, options: Pick<CheckpointOptions<Value>, "codec"> = {}): Promise<void> {
+  /** Replaces a cursor, and resolves after the commit. After a stop request, it stores nothing and throws, unless `cleanup` is set. */
+  save<Value>(name: string, value: Value, options: Pick<CheckpointOptions<Value>, "codec"> & CleanupOptions = {}): Promise<void> {
     return this.#openCheckpoints().save(name, value, options);
   }
 
@@ -262,6 +287,7 @@ export class JobContext<Payload = unknown> {
 
   /** @internal */
   checkCanSucceed(): void {
+    if (this.#stops.wasTold) throw this.halt ?? this.#stops.request.reason;
     this.#checkpoints?.checkCanSucceed();
   }
 
@@ -272,7 +298,7 @@ export class JobContext<Payload = unknown> {
 
   #openCheckpoints(): Checkpoints {
     const timeoutMs = milliseconds(this.#push.run_timeout || Infinity);
-    this.#checkpoints ??= new Checkpoints(Boolean(this.#push.has_checkpoints), this.#channel.call, this.#log, this.signal, timeoutMs);
+    this.#checkpoints ??= new Checkpoints(Boolean(this.#push.has_checkpoints), this.#channel.call, this.#log, this.#stops, timeoutMs);
     return this.#checkpoints;
   }
 }

@@ -15,6 +15,7 @@ import { ChildCrashed } from "./isolation/child.js";
 import { type JobLog, truncate } from "./job-log.js";
 import type { ErrorOrigin, Limits, Outcome, Push } from "./protocol.js";
 import type { StepChannel } from "./step-channel.js";
+import { isReturning } from "./stops.js";
 
 export interface Runner {
   definition: AnyJobDefinition;
@@ -77,10 +78,6 @@ export class ExecutionScope {
   }
 }
 
-const UNPROTECTED_WARNING =
-  "the job is defined as at most once, but was submitted without that option and can start again;" +
-  " to protect every run, set the worker's option enforceAtMostOnce";
-
 const EXPOSED_STEP =
   "a returned step has secretPayload, but steps inherit that option and this job lacks it; submit this job with secretPayload: true";
 
@@ -98,10 +95,7 @@ export async function execute(runner: Runner, scope: ExecutionScope): Promise<Co
     const job = scope.createJob(payload);
     context = job;
     if (job.step && definition.payloadType.contentType === textCodec.contentType) warnOfQuotes(job);
-    if (definition.defaults.atMostOnce && !push.at_most_once) {
-      if (runner.enforceAtMostOnce) await job.atMostOnce();
-      else if (push.at_most_once === false) job.log(UNPROTECTED_WARNING, "WARN");
-    }
+    if (definition.defaults.atMostOnce && !push.at_most_once && runner.enforceAtMostOnce) await job.atMostOnce();
     const dispatch = async (depth: number): Promise<unknown> => {
       const wrapper = middleware[depth];
       scope.capture();
@@ -120,6 +114,8 @@ export async function execute(runner: Runner, scope: ExecutionScope): Promise<Co
     await context?.settle(milliseconds(limits.terminate_grace));
     const thrown = context?.halt ?? error;
     const { origin, ...outcome } = failure(thrown, signal);
+    // The job may have taken the stop for a permanent failure of its work.
+    if (outcome.action === "EXECUTE_FAILED" && context?.stops.wasTold && isReturning(signal)) outcome.action = "EXECUTE_EXCEPTION";
     return { outcome: { ...outcome, error: truncate(outcome.error, limits.error_bytes_max) }, thrown, origin };
   }
 }

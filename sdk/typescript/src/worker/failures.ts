@@ -46,7 +46,7 @@ export class Failures {
     const error = isSuccess ? new Stopped("TIMED_OUT") : thrown;
     const { job } = scope;
     const subject = `${job.kind} ${job.runId} attempt ${job.attempt}`;
-    const stop = job.signal.reason as Stopped | undefined;
+    const stop = scope.environment.signal.reason as Stopped | undefined;
     const isTimeout = hasIgnoredTimeout || stop?.code === "TIMED_OUT";
     scope.run(() => {
       if (stop?.code === "TERMINATED" && !isTimeout) return this.log.write("warn", `${subject} was stopped (${stop.message})`, details);

@@ -43,6 +43,7 @@ export class Reporter {
     private readonly send: <T>(route: string, fields: Fields) => Promise<T>,
     private readonly closed: AbortSignal,
     private readonly log: Log,
+    private readonly onAcknowledged: (execution: string, outcome: string) => void,
     private readonly store?: FailStore,
   ) {
     closed.addEventListener("abort", () => clearTimeout(this.#timer));
@@ -214,6 +215,7 @@ export class Reporter {
     const response = await this.#call<{ answers: { execution: string; outcome: string }[] }>("complete", { results });
     if (!(response instanceof CallError)) {
       for (const { execution, outcome } of response.answers) {
+        this.onAcknowledged(execution, outcome);
         if (outcome === "STALE") this.log.write("warn", `the result of execution ${execution} was ignored because it is no longer current`);
       }
     } else if (results.some((result) => result.lines)) {

@@ -8,6 +8,7 @@ import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Response, type Transport 
 import type { Log } from "../logger.js";
 import { LEAVE_TIMEOUT_MS, type Member, Recent } from "../member.js";
 import { milliseconds } from "../time.js";
+import { Attempts } from "./attempts.js";
 import { type Completion, ExecutionScope, execute, type Runner } from "./execute.js";
 import type { FailStore } from "./fail-store.js";
 import type { WorkerState } from "./health.js";
@@ -17,10 +18,13 @@ import { DEFAULT_LIMITS, mergeLimits, type PollResponse, type Push, type ReturnR
 import { Reporter } from "./reporter.js";
 import { Samples } from "./samples.js";
 import { type StepCall, StepChannel } from "./step-channel.js";
+import { isReturning } from "./stops.js";
 
 export interface SessionSettings {
   transport: Transport;
   member: Member;
+  /** Whether the identity outlasts the process. */
+  hasFixedIdentity: boolean;
   runners: ReadonlyMap<string, Runner>;
   concurrency: number;
   labels?: Record<string, string>;
@@ -47,6 +51,8 @@ interface Execution {
   /** True once it is so far past its run timeout that it no longer occupies a slot. */
   isBlocked: boolean;
   isDead?: boolean;
+  /** False while it waits for an earlier attempt of its run. */
+  hasStarted: boolean;
 }
 
 interface Poll {
@@ -76,6 +82,7 @@ export class Session {
   readonly #reporter: Reporter;
   readonly #lease: Lease;
   readonly #samples: Samples;
+  readonly #attempts = new Attempts();
   readonly #running = new Map<string, Execution>();
   /** Executions whose functions are still pending although the cluster no longer counts them. */
   readonly #abandoned = new Set<Execution>();
@@ -97,7 +104,7 @@ export class Session {
     const { signal } = this.#closed;
     const send = async <T>(route: string, fields: Fields) =>
       (await transport.call<T>({ method: "POST", path: path(route), body: { ...member, ...fields }, signal, isSingleRound: true })).value;
-    this.#reporter = new Reporter(send, signal, log, store);
+    this.#reporter = new Reporter(send, signal, log, (execution, outcome) => this.#attempts.acknowledge(execution, outcome), store);
     this.#lease = new Lease(transport, log, settings.eventLoopBlockMsMax, () => this.#enforceDeadlines());
     this.#samples = new Samples(() => ({ running: this.#running.size, slots: settings.concurrency, fail_store_bytes: store?.size() ?? 0 }));
   }
@@ -150,6 +157,8 @@ export class Session {
       owed,
       draining,
       leave,
+      continues_at_most_once: true,
+      fixed_identity: this.settings.hasFixedIdentity || undefined,
     };
     this.#lease.announce(poll);
     const samples = this.#samples.forPoll(leave);
@@ -286,17 +295,20 @@ export class Session {
     const timeoutAt = performance.now() + milliseconds(push.run_timeout || Infinity);
     const stop = new AbortController();
     const { signal } = stop;
-    // A job may pass its signal to any number of concurrent calls.
+    // A job may make any number of concurrent calls.
     setMaxListeners(0, signal);
     const channel = new StepChannel(this.#stepCall(push.execution, signal));
     const isDraining = () => this.#isDraining || this.#isDrainedByOperator;
     const scope = new ExecutionScope(push, { signal, log, channel, limits: this.#limits, member: this.settings.member, isDraining });
-    const execution = { push, scope, log, timeoutAt, stop, startTime: new Date().toISOString(), isBlocked: false };
+    const execution = { push, scope, log, timeoutAt, stop, startTime: new Date().toISOString(), isBlocked: false, hasStarted: false };
     this.#running.set(push.execution, execution);
-    const completion = await execute(runner, scope);
+    const start = () => {
+      execution.hasStarted = true;
+      return execute(runner, scope);
+    };
+    const completion = await this.#attempts.run(scope, start).catch(unstartedCompletion);
     if (this.#abandoned.delete(execution)) return;
-    const wasInterrupted = ["DISCONNECTED", "DRAINING"].includes((signal.reason as Stopped | undefined)?.code ?? "");
-    if (wasInterrupted && completion.outcome.action === "EXECUTE_EXCEPTION") this.#interrupt(execution);
+    if (isReturning(signal) && completion.outcome.action === "EXECUTE_EXCEPTION") this.#interrupt(execution);
     else this.#complete(execution, this.#isDead(execution) ? { ...completion, hasIgnoredTimeout: true } : completion);
   }
 
@@ -335,10 +347,12 @@ export class Session {
     this.settings.onCompleted(scope, completion);
   }
 
-  #interrupt({ push, log, stop }: Execution): void {
+  #interrupt({ push, log, stop, hasStarted }: Execution): void {
     this.settings.log.write("warn", `${push.kind} ${push.run_id} is returned to the cluster (${stop.signal.reason.message})`);
     this.#running.delete(push.execution);
-    this.#return(push.execution, "INTERRUPTED", log);
+    // The other reasons requeue even an at-most-once run.
+    const unstartedReason = this.#isDraining ? "DRAINING" : "NO_SLOT";
+    this.#return(push.execution, hasStarted ? "INTERRUPTED" : unstartedReason, log);
   }
 
   #return(execution: string, reason: ReturnReason, log?: JobLog): void {
@@ -351,7 +365,7 @@ export class Session {
     const now = performance.now();
     const grace = milliseconds(this.#limits.terminate_grace);
     for (const execution of this.#running.values()) {
-      if (now >= this.#lease.until) stop(execution, "DISCONNECTED", this.#rejection);
+      if (now >= this.#lease.until && needsLease(execution)) stop(execution, "DISCONNECTED", this.#rejection);
       else if (now >= this.#drainUntil) stop(execution, "DRAINING");
       else if (now >= execution.timeoutAt) stop(execution, "TIMED_OUT");
       execution.isBlocked ||= now >= execution.timeoutAt + GRACES_UNTIL_FREE * grace;
@@ -383,6 +397,16 @@ export class Session {
   #isDrained(): boolean {
     return this.#isDraining && !this.#running.size && !this.#reporter.unacknowledged.size && !this.#reporter.returning.size;
   }
+}
+
+/** No other worker repeats an at-most-once run, so its job may continue while the cluster is unreachable. */
+function needsLease({ push, scope, hasStarted }: Execution): boolean {
+  return !(hasStarted && (push.at_most_once || scope.environment.channel.isMarked));
+}
+
+/** The end of an execution that was stopped while it waited for an earlier attempt. */
+function unstartedCompletion(thrown: unknown): Completion {
+  return { outcome: { action: "EXECUTE_EXCEPTION", error: messageOf(thrown) }, thrown };
 }
 
 /** The run gets no retry, because that would run concurrently with the blocked function. */

@@ -17,6 +17,10 @@ const BATCH_BYTES_MAX = 1 << 20;
 export class StepChannel {
   /** Whether the execution, or its child process, has marked the run as at most once. */
   isMarked = false;
+  /** Whether the cluster has parked the run. */
+  hasParked = false;
+  /** Whether the cluster has received items or steps. */
+  hasEmitted = false;
   #batch: Fields[] = [];
   #batchBytes = 0;
   #first = 0;
@@ -29,6 +33,8 @@ export class StepChannel {
   readonly call: StepCall = async (route, fields, signal) => {
     const response = await this.send(route, fields, signal);
     if (fields.at_most_once) this.isMarked = true;
+    if (response.park) this.hasParked = true;
+    if (route === "emit") this.hasEmitted = true;
     return response;
   };
 

@@ -62,7 +62,7 @@ export interface WorkerOptions extends ConnectionOptions {
   pruneAfter?: Duration;
   /** Whether an invalid payload fails only the attempt, so that a newer worker can take the job. The job needs `retries`. */
   retryUndecodable?: boolean;
-  /** Whether a definition with `atMostOnce` also protects the runs that were submitted without that option, such as by name. */
+  /** Whether a definition with `atMostOnce` also protects the runs that were submitted without that option. Defaults to true. */
   enforceAtMostOnce?: boolean;
 }
 
@@ -285,7 +285,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
   #addRunner(definition: AnyJobDefinition, handler: Runner["handler"]): this {
     if (this.#runners.has(definition.kind))
       throw invalidArgument("kind", `"${definition.kind}" already has a handler; register each kind once`);
-    const { middleware = [], retryUndecodable, enforceAtMostOnce } = this.#options;
+    const { middleware = [], retryUndecodable, enforceAtMostOnce = true } = this.#options;
     this.#runners.set(definition.kind, { definition, handler, middleware, retryUndecodable, enforceAtMostOnce });
     return this;
   }
@@ -298,6 +298,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
     const nodeGroup = this.#nodeGroup();
     const store = resultsDir ? new FailStore(resultsDir, this.#options.identity, this.#log) : undefined;
     const member = newMember(nodeGroup, store?.identity ?? this.#options.identity ?? generateIdentity());
+    const hasFixedIdentity = Boolean(store || this.#options.identity);
     let onConnected = () => {};
     const connected = new Promise<void>((resolve) => {
       onConnected = resolve;
@@ -310,7 +311,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
     const onDead = (scope: ExecutionScope, completion: Completion) => this.#failures.report(scope, completion, eventOf(scope, completion));
     const settings = { transport: this.#transport, log: this.#log, runners: this.#runners, member, concurrency, labels, blockedMax, store };
     const listeners = { onConnected, onCompleted, onDead, onFailure };
-    this.#session = new Session({ ...settings, ...listeners, eventLoopBlockMsMax: milliseconds(eventLoopBlockMax) });
+    this.#session = new Session({ ...settings, ...listeners, hasFixedIdentity, eventLoopBlockMsMax: milliseconds(eventLoopBlockMax) });
     const ended = this.#session
       .run()
       .catch(onFailure)

@@ -54,6 +54,11 @@ const actions: Record<string, (job: JobContext<string>) => unknown> = {
     job.log("waiting");
     await untilAborted(job.signal);
   },
+  async declines(job) {
+    job.log("waiting");
+    await untilAborted(job.signal).catch(() => {});
+    throw new Failed("card declined");
+  },
   async drains(job) {
     job.log("waiting");
     while (!job.draining) await setTimeout(10);

@@ -5,6 +5,7 @@ import type { Stopped } from "../../errors.js";
 import type { Fields } from "../../http/json.js";
 import { milliseconds, onAbort } from "../../time.js";
 import type { Environment } from "../execute.js";
+import { isReturning } from "../stops.js";
 import { copyError, type Ending, type FromChild, type LastWords, LIFELINE, type Run, restoreError, type ToChild } from "./messages.js";
 
 /** The death of a child process. It has no stack, because the place where the worker noticed it explains nothing. */
@@ -84,7 +85,7 @@ export class Child {
     let killTimer: NodeJS.Timeout | undefined;
     const detach = onAbort(signal, () => {
       const { code, message } = signal.reason as Stopped;
-      const graceMs = ["DRAINING", "DISCONNECTED"].includes(code) ? INTERRUPT_GRACE_MS : milliseconds(limits.terminate_grace);
+      const graceMs = isReturning(signal) ? INTERRUPT_GRACE_MS : milliseconds(limits.terminate_grace);
       // The job's unfinished work would run beside the next job.
       this.isReusable = false;
       this.#send({ type: "stop", code, message });

@@ -39,7 +39,7 @@ export type Ending =
   | { json: string }
   | { value: unknown }
   | { steps: { name: string; fields: Fields }[]; continuationFields: Fields; hasSecretPayload?: boolean }
-  | { error: ErrorCopy; isHalt: boolean };
+  | { error: ErrorCopy; isHalt: boolean; wasTold: boolean };
 
 export type FromChild =
   | { type: "started" }

@@ -113,7 +113,8 @@ function conclude(job: JobContext, ending: Ending): unknown {
   if ("json" in ending) return ending.json ? JSON.parse(ending.json) : undefined;
   if ("value" in ending) return ending.value;
   if ("steps" in ending) return toContinuation(ending);
-  const error = restoreError(ending.error, job.signal);
+  const error = restoreError(ending.error, job.stops.request);
+  if (ending.wasTold) job.stops.noteReported();
   if (ending.isHalt) job.haltWith(error as Parked | Failed);
   throw error;
 }

@@ -58,7 +58,7 @@ class Execution implements LogWriter {
     const { push, payload, member, limits, module } = this.order;
     const { signal } = this.#stop;
     const channel = new StepChannel(this.#call);
-    const job = new JobContext(push, payload, signal, { log: this, channel, member, isDraining: () => this.order.isDraining });
+    const job = new JobContext(push, payload, signal, { log: this, channel, limits, member, isDraining: () => this.order.isDraining });
     try {
       const handler = handlerOf(await importModule(module), module);
       this.hasLoaded = true;
@@ -68,7 +68,7 @@ class Execution implements LogWriter {
       return this.#returning(value);
     } catch (error) {
       await job.settle(milliseconds(limits.terminate_grace));
-      return { error: copyError(job.halt ?? error, signal), isHalt: Boolean(job.halt) };
+      return { error: copyError(job.halt ?? error, signal), isHalt: Boolean(job.halt), wasTold: job.stops.wasTold };
     } finally {
       this.#hasEnded = true;
     }
