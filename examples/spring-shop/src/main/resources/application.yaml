@@ -5,9 +5,6 @@ raftsman.tasktracker:
   concurrency: 4
   copy-logs: true
   schedule-set: spring-shop
-  enforce-at-most-once: true
-  # A rollback would undo a job's work, but not the checkpoint that records it as done.
-  checkpoints-in-transaction: reject
 # Each submit makes one attempt, because the relay repeats it and must not wait for a full node group.
 raftsman.client.request-timeout: 0s
 spring.sql.init.mode: always

@@ -194,7 +194,8 @@ final class LtsDriver {
                 job.getExtParams(),
                 "attempt",
                 current.attempt()));
-        Map<String, Object> command = awaitCommand(execution);
+        Map<String, Object> command =
+                job.getParam("unwatched") != null ? Unwatched.await(() -> awaitCommand(execution)) : awaitCommand(execution);
         for (; command.get("do").equals("log"); command = awaitCommand(execution)) {
             String text = Json.text(command, "text", "");
             if ("ERROR".equals(command.get("level"))) {

@@ -37,7 +37,11 @@ final class CheckpointScript {
             Map<String, Object> event = event("called", call);
             event.put("op", call.get("op"));
             try {
-                event.put("value", call(call, kind(call)));
+                if (Boolean.TRUE.equals(call.get("cleanup"))) {
+                    job.cleanup(() -> event.put("value", call(call, kind(call))));
+                } else {
+                    event.put("value", call(call, kind(call)));
+                }
             } catch (RuntimeException | Error thrown) {
                 if (!Boolean.TRUE.equals(call.get("catch"))) {
                     throw thrown;
@@ -80,8 +84,6 @@ final class CheckpointScript {
             case "receive_any":
                 ReceivedSignal<T> first = job.receiveAny(Json.strings(call, "signals"), type, duration(call, "timeout"), name);
                 return first.signal() + ':' + kind.describe.apply(first.payload());
-            case "cancelled":
-                return String.valueOf(job.isCancelled());
             case "draining":
                 return String.valueOf(job.isDraining());
             case "cursor_loop":
@@ -155,7 +157,7 @@ final class CheckpointScript {
             return job.once(name, Boolean.class, () -> {
                 throw new ArithmeticException();
             });
-        } catch (RuntimeException e) {
+        } catch (RuntimeException | JobStoppedError e) {
             return e instanceof ArithmeticException;
         }
     }

@@ -452,9 +452,11 @@ final class Driver {
         }
         builder.retryUndecodable(Boolean.TRUE.equals(line.get("retry_undecodable")))
                 .rejectMissingFields(Boolean.TRUE.equals(line.get("reject_missing_fields")))
-                .enforceAtMostOnce(Boolean.TRUE.equals(line.get("enforce_at_most_once")))
                 .scheduleSet(Json.text(line, "schedule_set", null))
                 .pruneAfter(Json.duration(line, "prune_after"));
+        if (line.containsKey("enforce_at_most_once")) {
+            builder.enforceAtMostOnce(Boolean.TRUE.equals(line.get("enforce_at_most_once")));
+        }
         Json.objects(line, "schedules")
                 .forEach(spec -> addSchedule(builder, TypedJobs.KINDS.get(spec.get("kind")), spec));
         if (Boolean.TRUE.equals(line.get("typed"))) {
@@ -525,7 +527,9 @@ final class Driver {
             stopRequested.put("reason", job.cancelReason());
             emit(stopRequested);
         };
-        Map<String, Object> command = awaitCommand(execution, onStop);
+        Map<String, Object> command = job.params().containsKey("unwatched")
+                ? Unwatched.await(() -> awaitCommand(execution, onStop))
+                : awaitCommand(execution, onStop);
         while (!command.get("do").equals("end") && !command.get("do").equals("throw")) {
             if (command.get("do").equals("script")) {
                 new CheckpointScript(job, this::emit).run(Json.objects(command, "calls"));

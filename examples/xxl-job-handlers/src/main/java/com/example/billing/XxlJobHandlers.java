@@ -139,10 +139,6 @@ public class XxlJobHandlers implements SmartLifecycle {
                 XxlJobContext.setXxlJobContext(null);
                 copying.cancel(false);
             }
-            // Handlers often swallow the interrupt, and the code is 200 unless they change it.
-            if (job.isCancelled()) {
-                return Result.exception("the handler was stopped: " + job.cancelReason());
-            }
             String message = context.getHandleMsg() == null ? "" : context.getHandleMsg();
             if (context.getHandleCode() == SUCCESS_CODE) {
                 return Result.excerpt(message);

@@ -18,8 +18,9 @@ import java.util.function.Supplier;
 
 /**
  * Implements the checkpoint calls of one execution. Once a call has parked the run or failed, every further call throws
- * again, and the runner cannot change the result by catching that. After a stop or a failure no {@code once} starts its
- * work, but work that has started is still stored.
+ * again, and the runner cannot change the result by catching that. After a failure no {@code once} starts its work.
+ * After a stop no {@code once} starts and no {@code save} stores, except for cleanup. Work that has started is still
+ * stored, unless the stop has interrupted it.
  *
  * <p>A wait holds this object's lock during its request, so that no work starts in a run that is being parked.
  */
@@ -30,7 +31,8 @@ final class CheckpointCalls {
     private static final int VALUE_BYTES_MAX = 64 << 10;
     static final int NAMES_MAX = 1_000;
     private static final String TRANSACTION_PROBLEM =
-            " would survive a rollback of the open transaction; put transactions inside once, and save after them";
+            "it would survive a rollback of the open transaction; put transactions inside once and save after them, or"
+                    + " set checkpoints-in-transaction to store if the work cannot be rolled back";
 
     private final CheckpointStore store;
     private final Payloads payloads;
@@ -42,17 +44,18 @@ final class CheckpointCalls {
     private final CheckpointsInTransaction inTransaction;
     private final OpenCalls open = new OpenCalls();
     private final WaitOrder order;
-    /** The threads in which a once has failed after a stop request. */
-    private final Set<Thread> incomplete = ConcurrentHashMap.newKeySet();
+    /** The running once calls whose work has learned of the stop request. */
+    private final Set<String> interrupted = ConcurrentHashMap.newKeySet();
+
+    private final Set<Thread> cleaningThreads = ConcurrentHashMap.newKeySet();
 
     private volatile boolean isParked;
     private volatile RuntimeException failure;
     private volatile boolean hasJobFailed;
     private volatile boolean hasJobEnded;
-    private volatile boolean hasWarnedOfTransaction;
+    private volatile boolean hasStoppedOnce;
     private volatile boolean hasStoredWork;
-    /** The reason of the stop that a call has thrown, or null. */
-    private volatile String skipReason;
+    private volatile boolean hasThrownStop;
 
     CheckpointCalls(CheckpointStore store, WaitOrder order, Execution.Owner owner, Execution job) {
         this.store = store;
@@ -77,13 +80,24 @@ final class CheckpointCalls {
                         "the run already has the maximum of " + NAMES_MAX
                                 + " checkpoints; keep a cursor instead of one for each item");
             }
+            interrupted.remove(name);
             open.onces.put(name, Thread.currentThread());
             releaseNested(name);
         }
         try {
             // The call is already listed as running, so a concurrent stop cannot miss it.
-            requireNoStop();
+            requireNoJobFailure();
+            if (!isCleanup()) {
+                throwIfStopped();
+            }
+            boolean wasInterrupted = job.hasInterruptedJob();
             T value = work.run();
+            // The work may have caught the error with which the stop has cut it short.
+            boolean hasInterrupt = (!wasInterrupted && job.hasNoticedInterrupt())
+                    || (!job.isJobThread() && Thread.currentThread().isInterrupted());
+            if (hasInterrupt || (interrupted.contains(name) && !isCleanup())) {
+                throwIfStopped();
+            }
             stored = storeWork(name, "result", valueFields(name, value, type.type()));
         } finally {
             synchronized (this) {
@@ -94,7 +108,7 @@ final class CheckpointCalls {
                     nestedNames.put(name, new ArrayList<>(names));
                     usedNames.remove(name);
                     if (job.stopReason() != null) {
-                        incomplete.add(Thread.currentThread());
+                        hasStoppedOnce = true;
                     }
                 }
             }
@@ -105,12 +119,35 @@ final class CheckpointCalls {
     void save(String name, Object value) {
         claim(name, CheckpointKind.CURSOR);
         checkTransaction(name);
+        if (!isCleanup() && job.tellStop() != null) {
+            noteStopSeen();
+            throwIfStopped();
+        }
         Map<String, Object> cursor = valueFields(name, value, Payloads.typeOf(value));
         cursor.put("sequence", store.nextSequence(name));
         storeWork(name, "cursor", cursor);
-        // Throwing would repeat the work of a running once, or roll back the work that the cursor has just recorded.
-        if (open.onces.isEmpty() && !SpringTransactions.isActive() && job.takeUnseenStop()) {
-            throwIfStopped();
+    }
+
+    /** The interrupt flag is cleared meanwhile, so that the work can block. */
+    <E extends Exception> void cleanup(JobContext.VoidWork<E> work) throws E {
+        boolean isOutermost = cleaningThreads.add(Thread.currentThread());
+        boolean wasInterrupted = Thread.interrupted();
+        try {
+            work.run();
+        } finally {
+            if (isOutermost) {
+                cleaningThreads.remove(Thread.currentThread());
+            }
+            if (wasInterrupted) {
+                Thread.currentThread().interrupt();
+            }
+        }
+    }
+
+    /** A thread that runs neither the job nor a once may have been started by any once that is running. */
+    void noteStopSeen() {
+        if (!noteStopInOwnOnces() && !job.isJobThread()) {
+            interrupted.addAll(open.onces.keySet());
         }
     }
 
@@ -181,9 +218,6 @@ final class CheckpointCalls {
         if (failure != null) {
             return Result.exception("a checkpoint call failed: " + failure.getMessage());
         }
-        if (skipReason != null) {
-            return Result.exception(skipReason);
-        }
         return order.hasReceiveLost()
                 ? Result.failed("the job left a receive unfinished after a timer; " + WaitOrder.RACE_ADVICE)
                 : result;
@@ -202,7 +236,7 @@ final class CheckpointCalls {
 
     /** Interrupted work would repeat, and a runner whose work was skipped is already cleaning up. */
     boolean shouldDelayInterrupt() {
-        return !open.onces.isEmpty() || skipReason != null;
+        return !open.onces.isEmpty() || hasThrownStop;
     }
 
     /** Lets another attempt at a failed once repeat the calls that its last attempt finished. */
@@ -221,12 +255,26 @@ final class CheckpointCalls {
     }
 
     private void throwIfStopped() {
-        String reason = job.stopReason();
+        String reason = job.tellStop();
         if (reason != null) {
-            job.leaveStopToJob();
-            skipReason = reason;
-            throw new CancellationException("the execution was stopped: " + reason);
+            hasThrownStop = true;
+            noteStopInOwnOnces();
+            throw new JobStoppedError(reason);
         }
+    }
+
+    /** Returns whether the current thread runs a once. */
+    private boolean noteStopInOwnOnces() {
+        open.onces.forEach((name, thread) -> {
+            if (thread.equals(Thread.currentThread())) {
+                interrupted.add(name);
+            }
+        });
+        return open.onces.containsValue(Thread.currentThread());
+    }
+
+    private boolean isCleanup() {
+        return cleaningThreads.contains(Thread.currentThread());
     }
 
     private void requireNoJobFailure() {
@@ -237,7 +285,7 @@ final class CheckpointCalls {
 
     private void checkTransaction(String name) {
         if (inTransaction == CheckpointsInTransaction.REJECT && SpringTransactions.isActive()) {
-            throw reject(subject(name), "rejected by checkpoints-in-transaction, because it" + TRANSACTION_PROBLEM);
+            throw reject(subject(name), TRANSACTION_PROBLEM);
         }
     }
 
@@ -275,7 +323,7 @@ final class CheckpointCalls {
                 if (ended != null) {
                     return ended;
                 }
-                if (wait.kind != null && !incomplete.isEmpty()) {
+                if (wait.kind != null && hasStoppedOnce) {
                     requireNoStop();
                 }
                 pauseForOnce(wait, subject);
@@ -386,17 +434,6 @@ final class CheckpointCalls {
     }
 
     private Checkpoint storeWork(String name, String operation, Object argument) {
-        // A cursor or an enclosing result would hide the unfinished work from the next execution.
-        Thread thread = Thread.currentThread();
-        if (open.onces.containsValue(thread) ? incomplete.contains(thread) : !incomplete.isEmpty()) {
-            requireNoStop();
-        }
-        if (inTransaction != CheckpointsInTransaction.STORE
-                && !hasWarnedOfTransaction
-                && SpringTransactions.isActive()) {
-            hasWarnedOfTransaction = true;
-            job.bizLogger().warn(subject(name) + TRANSACTION_PROBLEM);
-        }
         hasStoredWork = true;
         return parkIfNull(guarded(subject(name), () -> store.writeDespiteStop(name, operation, argument)));
     }
@@ -439,7 +476,9 @@ final class CheckpointCalls {
                     || PollRetries.isOutage(e)
                     || e instanceof AccessException
                     || e.reason().equals("EXECUTION_UNKNOWN")) {
-                throw fail(e);
+                RuntimeException outage = fail(e);
+                throwIfStopped();
+                throw outage;
             }
             throw fail(new PermanentFailureException(subject + ": " + e.getMessage(), e));
         }

@@ -5,9 +5,7 @@ package io.github.raftsman;
  * so a rollback would undo the work and leave the checkpoint that records it as done.
  */
 public enum CheckpointsInTransaction {
-    /** Stores the checkpoint at once, and writes a warning to the job log. */
-    AUTO,
-    /** Stores the checkpoint at once, without a warning. Use this if the work cannot be rolled back, such as a mail. */
+    /** Stores the checkpoint at once. Use this if the work cannot be rolled back, such as a mail. */
     STORE,
     /** Fails the run without a retry, before {@code once} starts its work or {@code save} stores its cursor. */
     REJECT

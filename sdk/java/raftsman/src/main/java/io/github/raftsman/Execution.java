@@ -3,6 +3,7 @@ package io.github.raftsman;
 import io.github.raftsman.internal.ExecutionDetails;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.Arrays;
 import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -12,6 +13,7 @@ import java.util.OptionalInt;
 import java.util.OptionalLong;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
+import java.util.stream.Collectors;
 
 /** One execution of a job. Provides the runner's {@link JobContext} and handles cancellation. */
 final class Execution implements JobContext, BizLogger, ExecutionDetails {
@@ -20,9 +22,14 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     /** The reason with which the cluster stops an execution, if it notices the timeout before the TaskTracker does. */
     private static final String CLUSTER_TIMEOUT_REASON = "run timeout";
 
+    private static final String CUT_OFF = "cut off from the cluster";
     private static final String BLOCKED = "did not stop after its run timeout";
     /** The part of the grace period for which a running {@code once} delays the interrupt. The rest is for cleanup. */
     private static final int ONCE_PERCENT_OF_GRACE = 80;
+
+    /** The fields of a push that can change what a job does. */
+    private static final List<String> INPUT_FIELDS = Arrays.asList(
+            "kind", "content_type", "payload", "payload_base64", "params", "planned_time", "checkpoint_scope");
 
     final String token;
     final LogBuffer lines;
@@ -42,10 +49,14 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
 
     private Thread thread;
     private volatile String cancelReason;
-    /** Whether the job's code has asked if it should stop, whatever the answer was, or a call has thrown the stop. */
-    private volatile boolean handlesStop;
-    /** Whether the thread was interrupted, and no save has been exempted from reporting the stop for that yet. */
-    private boolean hasRecentInterrupt;
+    /** Whether the job's code is known to have learned of the stop request. */
+    private volatile boolean wasTold;
+    /** Whether the interrupt of the stop request has reached the thread while the job's code ran. */
+    private volatile boolean hasInterruptedJob;
+    /** False while the execution waits for an earlier attempt of its run. */
+    private volatile boolean hasStarted;
+
+    private boolean hasRunnerEnded;
     /** Whether the run is at most once. */
     private volatile boolean isAtMostOnce;
 
@@ -124,9 +135,9 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         Throwable thrown = null;
         synchronized (this) {
             thread = Thread.currentThread();
+            hasStarted = true;
             if (cancelReason != null) {
-                thread.interrupt();
-                hasRecentInterrupt = true;
+                interruptThread();
             }
         }
         try {
@@ -134,6 +145,10 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         } catch (Throwable failure) {
             thrown = ErrorText.printable(failure);
             result = resultOf(failure, thrown);
+        }
+        synchronized (this) {
+            wasTold = wasToldToStop();
+            hasRunnerEnded = true;
         }
         // An interrupt flag that the runner left behind would end the retries of the last items.
         Thread.interrupted();
@@ -162,6 +177,33 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         }
         JobScope.addToLogContext(failureLogContext);
         return completeFailure(thrown == null ? reported : reported.causedBy(thrown), isReturned);
+    }
+
+    /** Ends an execution that was stopped before its job began. */
+    Completion completeUnstarted() {
+        cancelIfCutOff();
+        lines.end();
+        if (isReturning() || cancelReason == null) {
+            // These reasons requeue even an at-most-once run.
+            return Completion.unstarted(this, owner.hasBegunToDrain() ? "DRAINING" : "NO_SLOT");
+        }
+        return completeFailure(Result.exception(cancelReason), false);
+    }
+
+    /** Ends the execution with the success of an earlier attempt. */
+    Completion completeLike(Completion success) {
+        log(LogLevel.INFO, "an earlier attempt on this worker has succeeded, so this is its result");
+        lines.end();
+        return new Completion(
+                this, Result.of(Action.EXECUTE_SUCCESS, Json.bytes(success.json, "result"), "", null), false);
+    }
+
+    List<Object> input() {
+        return INPUT_FIELDS.stream().map(push::get).collect(Collectors.toList());
+    }
+
+    boolean hasEmitted() {
+        return channel.hasEmitted();
     }
 
     private Completion completeFailure(Result result, boolean isReturned) {
@@ -250,7 +292,7 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     Result call(JobRunner inner, JobContext job) throws Exception {
         try {
             return withCheckpointOutcome(inner.run(job));
-        } catch (Exception | JobParkedError thrown) {
+        } catch (Exception | JobParkedError | JobStoppedError thrown) {
             if (!isParked()) {
                 throw thrown;
             }
@@ -280,7 +322,61 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
 
     private Result withCheckpointOutcome(Result returned) {
         Result result = returned == null ? Result.success() : returned;
-        return checkpoints == null ? result : checkpoints.finish(result);
+        result = checkpoints == null ? result : checkpoints.finish(result);
+        if (result.action() == Action.EXECUTE_SUCCESS && wasToldToStop()) {
+            return Result.exception("the job was interrupted: " + cancelReason);
+        }
+        // The job may have taken the stop for a permanent failure of its work.
+        if (result.action() == Action.EXECUTE_FAILED && isReturning() && wasToldToStop()) {
+            return Result.exception(result.error());
+        }
+        return result;
+    }
+
+    private synchronized boolean isReturning() {
+        return shouldReturn;
+    }
+
+    @Override
+    public boolean wasToldToStop() {
+        return wasTold || hasNoticedInterrupt();
+    }
+
+    boolean hasInterruptedJob() {
+        return hasInterruptedJob;
+    }
+
+    /** Only the SDK's own threads can show that the job has not noticed it. */
+    synchronized boolean hasNoticedInterrupt() {
+        if (!hasInterruptedJob || hasRunnerEnded) {
+            return hasInterruptedJob && wasTold;
+        }
+        return !(thread instanceof JobThread) || ((JobThread) thread).hasNoticedInterrupt();
+    }
+
+    synchronized boolean isJobThread() {
+        return Thread.currentThread().equals(thread);
+    }
+
+    /** Returns the reason of the stop request, or null. The caller passes it on to the job's code. */
+    String tellStop() {
+        cancelIfCutOff();
+        String reason = cancelReason;
+        if (reason != null) {
+            wasTold = true;
+        }
+        return reason;
+    }
+
+    /** No other TaskTracker repeats an at-most-once run, so its job may continue while the cluster is unreachable. */
+    private boolean hasLostLease() {
+        return owner.isCutOff() && !(hasStarted && isAtMostOnce);
+    }
+
+    void cancelIfCutOff() {
+        if (hasLostLease()) {
+            cancel(CUT_OFF, true, TaskTrackerSession.INTERRUPT_GRACE);
+        }
     }
 
     private Result resultOf(Throwable failure, Throwable printable) {
@@ -316,38 +412,14 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
 
     /** Precedes a runner that is declared at most once. In {@link JobTester}, the job may lack the option. */
     void beginAtMostOnceRunner(boolean enforces) {
-        if (isAtMostOnce) {
-            return;
-        }
-        if (enforces) {
+        if (enforces && !isAtMostOnce) {
             atMostOnce();
-        } else if (Boolean.FALSE.equals(push.get("at_most_once"))) {
-            warn("the job is defined as at most once, but was submitted without that option and can start again; to"
-                    + " protect every run, set enforceAtMostOnce (Spring: raftsman.tasktracker.enforce-at-most-once)");
-        } else {
-            isAtMostOnce = true;
         }
-    }
-
-    /**
-     * Returns whether a save has to report a stop request. An at-most-once run could not continue elsewhere, and a job
-     * that handles the stop ends by itself. A cleared interrupt exempts only one save: a handler of
-     * InterruptedException needs no more, and a loop that has swallowed the interrupt must still end.
-     */
-    synchronized boolean takeUnseenStop() {
-        if (stopReason() == null || isAtMostOnce || handlesStop) {
-            return false;
-        }
-        boolean hasCaughtInterrupt =
-                hasRecentInterrupt && Thread.currentThread().equals(thread) && !thread.isInterrupted();
-        hasRecentInterrupt = false;
-        return !hasCaughtInterrupt;
     }
 
     /** Delivers the interrupt of a stop request, unless running work can still be stored. */
     synchronized void interruptIfDue() {
-        boolean canWait =
-                interruptDeadline != null && !MonotonicClock.hasPassed(interruptDeadline) && !owner.isCutOff();
+        boolean canWait = interruptDeadline != null && !MonotonicClock.hasPassed(interruptDeadline);
         if (!canWait || checkpoints == null || !checkpoints.shouldDelayInterrupt()) {
             interruptNow();
         }
@@ -356,10 +428,20 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     /** Delivers the interrupt of a stop request, if it is pending. */
     synchronized void interruptNow() {
         if (interruptDeadline != null && thread != null) {
-            thread.interrupt();
-            hasRecentInterrupt = true;
+            interruptThread();
         }
         interruptDeadline = null;
+    }
+
+    private synchronized void interruptThread() {
+        if (!hasRunnerEnded) {
+            hasInterruptedJob = true;
+        }
+        if (thread instanceof JobThread) {
+            ((JobThread) thread).interruptForStop();
+        } else {
+            thread.interrupt();
+        }
     }
 
     /** Returns a warning with the stack, once, if the job's code is still running after its grace period, or null. */
@@ -496,8 +578,11 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
 
     @Override
     public String cancelReason() {
-        leaveStopToJob();
-        return stopReason();
+        String reason = tellStop();
+        if (reason != null && checkpoints != null) {
+            checkpoints.noteStopSeen();
+        }
+        return reason;
     }
 
     @Override
@@ -511,11 +596,6 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         return count < 0 ? OptionalLong.empty() : OptionalLong.of(count);
     }
 
-    /** Keeps later saves from reporting a stop request. */
-    void leaveStopToJob() {
-        handlesStop = true;
-    }
-
     @Override
     public boolean isDraining() {
         return owner.hasBegunToDrain();
@@ -524,8 +604,8 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     /** Like {@link #cancelReason}, for the SDK's own checks, which the job's code does not see. */
     String stopReason() {
         // After a process pause, the job's code can get here before the watchdog thread has cancelled the execution.
-        if (cancelReason == null && owner.isCutOff()) {
-            return "cut off from the cluster";
+        if (cancelReason == null && hasLostLease()) {
+            return CUT_OFF;
         }
         return cancelReason;
     }
@@ -613,6 +693,11 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     @Override
     public void save(String name, Object value) {
         checkpoints().save(name, value);
+    }
+
+    @Override
+    public <E extends Exception> void cleanup(VoidWork<E> work) throws E {
+        checkpoints().cleanup(work);
     }
 
     @Override

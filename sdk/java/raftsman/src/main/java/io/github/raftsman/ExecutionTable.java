@@ -20,6 +20,8 @@ final class ExecutionTable {
     /** Twice the maximum number of executions that the cluster assigns to one TaskTracker at a time. */
     private static final int RECENTLY_ACKNOWLEDGED_MAX = 8_192;
 
+    final RunAttempts attempts = new RunAttempts();
+
     private final ResultStore store;
     private final IntSupplier slots;
     private final Samples samples;

@@ -162,7 +162,7 @@ public interface JobContext {
      * may be running elsewhere.
      *
      * <p>Code that never blocks should check this regularly. It stays true even if the thread's interrupt flag is
-     * cleared.
+     * cleared. A job that has seen it true cannot succeed.
      *
      * @return true if the job's code should stop
      */
@@ -318,7 +318,7 @@ public interface JobContext {
      * @param work the work, which must not wait, snooze or emit
      * @return the decoded stored value, even the first time
      * @throws E if the work fails; nothing is stored then
-     * @throws java.util.concurrent.CancellationException if the work was not started because the execution must stop
+     * @throws JobStoppedError if a stop request has prevented or interrupted the work
      */
     default <T, E extends Exception> T once(String name, Class<T> type, Work<T, E> work) throws E {
         return once(name, TypeRef.of(type), work);
@@ -355,16 +355,27 @@ public interface JobContext {
     }
 
     /**
-     * Replaces a cursor, and returns after the commit. After a stop request, it stores the cursor and then throws. It
-     * does not throw in an at-most-once run, inside {@code once} or a Spring transaction, or if the job has already seen
-     * the stop. Nor does it throw once the job has called {@link #isCancelled} or {@link #cancelReason}.
+     * Replaces a cursor, and returns after the commit. After a stop request, it stores nothing and throws, except
+     * inside {@link #cleanup}.
      *
      * @param name the checkpoint's name
      * @param value the value, which is converted like a result of its class
-     * @throws java.util.concurrent.CancellationException if the execution must stop
+     * @throws JobStoppedError if the execution must stop
      */
     default void save(String name, Object value) {
         throw new UnsupportedOperationException(getClass().getName() + " does not implement save");
+    }
+
+    /**
+     * Runs work in which this thread's calls of {@code once} and {@link #save} are allowed even after a stop request.
+     * The interrupt flag is cleared meanwhile. The work must end within the grace period.
+     *
+     * @param <E> the exception that the work throws
+     * @param work the cleanup
+     * @throws E if the work fails
+     */
+    default <E extends Exception> void cleanup(VoidWork<E> work) throws E {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement cleanup");
     }
 
     /**

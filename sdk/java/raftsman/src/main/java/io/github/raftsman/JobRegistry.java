@@ -18,7 +18,7 @@ final class JobRegistry {
     Payloads payloads = Payloads.DEFAULT;
     Decoding decoding = Decoding.DEFAULT;
     JobRunner fallback;
-    boolean enforcesAtMostOnce;
+    boolean enforcesAtMostOnce = true;
 
     private final Map<String, BiFunction<Payloads, Decoding, JobRunner>> runners = new LinkedHashMap<>();
     private final Map<String, Schedule> schedules = new LinkedHashMap<>();

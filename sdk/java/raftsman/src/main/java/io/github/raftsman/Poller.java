@@ -65,6 +65,9 @@ final class Poller {
 
         Map<String, String> labels();
 
+        /** Returns the names of the boolean fields of a poll that are true of this TaskTracker. */
+        List<String> traits();
+
         boolean isDraining();
 
         /** Called for each poll response. */
@@ -273,6 +276,7 @@ final class Poller {
         body.put("capacity", owner.concurrency());
         body.put("kinds", owner.kinds());
         body.put("labels", owner.labels());
+        owner.traits().forEach(trait -> body.put(trait, true));
         body.put("running", executions.runningTokens());
         body.put("owed", executions.unacknowledgedTokens());
         body.put("draining", owner.isDraining());

@@ -159,7 +159,9 @@ final class Reporter {
         batch.forEach(completion -> results.add(completion.resultFor(poller.originBytesMax())));
         ApiClient.Request request = request("complete", Collections.singletonMap("results", results));
         for (Map<String, Object> entry : Json.objects(send(request.expecting("answers", batch.size())), "answers")) {
-            if (Json.text(entry, "outcome", "").equals("STALE")) {
+            String outcome = Json.text(entry, "outcome", "");
+            executions.attempts.acknowledge(Json.text(entry, "execution", ""), outcome);
+            if (outcome.equals("STALE")) {
                 LOG.info("the result of execution " + entry.get("execution")
                         + " is stale: another execution has taken over the run");
             }

@@ -25,6 +25,7 @@ final class StepChannel {
 
     private long batchBytes;
     private int committedItems;
+    private volatile boolean hasEmitted;
     /** Set once an item or step is lost. The execution must not succeed then, even if the runner catches the error. */
     private RuntimeException failure;
 
@@ -94,6 +95,10 @@ final class StepChannel {
         return isRejected ? Result.failed(error) : isSuccess ? Result.exception(error) : result;
     }
 
+    boolean hasEmitted() {
+        return hasEmitted;
+    }
+
     Iterable<Input> inputs(String step) {
         return new Pages<>(token -> readInputs(step, token), "inputs", Input::new);
     }
@@ -158,6 +163,7 @@ final class StepChannel {
         body.putAll(fields);
         // Returned steps inherit this from their job.
         body.remove("secret_payload");
+        hasEmitted = true;
         transport.send("/v1/emit", Json.write(body));
     }
 

@@ -218,7 +218,7 @@ public final class TaskTracker implements AutoCloseable {
         LogLevel bizLogLevel = LogLevel.DEBUG;
         Duration drainTimeout = Duration.ofSeconds(25);
         boolean stopsWithProcess = true;
-        CheckpointsInTransaction checkpointsInTransaction = CheckpointsInTransaction.AUTO;
+        CheckpointsInTransaction checkpointsInTransaction = CheckpointsInTransaction.REJECT;
         ThreadFactory threads;
         LeaderListener leaderListener;
 
@@ -405,10 +405,9 @@ public final class TaskTracker implements AutoCloseable {
 
         /**
          * Sets whether the TaskTracker calls {@link JobContext#atMostOnce} before a runner that is declared at most
-         * once, if the job was submitted without that option. Default: false, so that such a run only gets a warning
-         * and can start again.
+         * once, if the job was submitted without that option. Default: true.
          *
-         * @param enforces true to protect the runs of all submitters
+         * @param enforces false to let such a run start again
          * @return this builder
          */
         public Builder enforceAtMostOnce(boolean enforces) {
@@ -418,7 +417,7 @@ public final class TaskTracker implements AutoCloseable {
 
         /**
          * Sets what {@code once} and {@code save} do in an open Spring transaction. Default:
-         * {@link CheckpointsInTransaction#AUTO}.
+         * {@link CheckpointsInTransaction#REJECT}.
          *
          * @param rule {@link CheckpointsInTransaction#REJECT} unless a job needs its checkpoints to survive a rollback
          * @return this builder

@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import io.github.raftsman.internal.ProcessIdentities;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -25,7 +26,7 @@ import java.util.function.Supplier;
 final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     private static final Log LOG = Log.of(TaskTracker.class);
     /** Short, because an execution that is cut off must stop before the cluster runs the job elsewhere. */
-    private static final Duration INTERRUPT_GRACE = Duration.ofSeconds(1);
+    static final Duration INTERRUPT_GRACE = Duration.ofSeconds(1);
     /** How long an unresponsive cluster may delay shutdown. */
     private static final Duration LEAVE_TIMEOUT = Duration.ofSeconds(3);
 
@@ -41,6 +42,8 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     private final Queue<Thread> blockedReports = new ConcurrentLinkedQueue<>();
 
     private static final long IDLE_THREAD_SECONDS = 30;
+    /** The kind of shell commands, which a fallback runner does not get. */
+    private static final String COMMAND_KIND = "sh";
 
     private final TaskTracker.Builder config;
     private final Map<String, JobRunner> runners;
@@ -88,7 +91,9 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         this.concurrency = concurrency;
         this.api = new ApiClient(config.access, Duration.ZERO);
         this.store = config.resultsDir == null ? null : ResultStore.open(config.resultsDir);
-        this.identity = store != null ? store.identity(name) : name != null ? name : Ids.processIdentity();
+        this.identity = store != null
+                ? store.identity(name)
+                : name != null ? name : ProcessIdentities.add(Ids.processIdentity());
         this.executions = new ExecutionTable(store, this::concurrency);
         Map<String, Object> sessionFields = new LinkedHashMap<>();
         sessionFields.put("node_group", config.nodeGroup);
@@ -102,7 +107,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
                 IDLE_THREAD_SECONDS,
                 TimeUnit.SECONDS,
                 new SynchronousQueue<>(),
-                config.threads != null ? config.threads : Threads.numbered(threadName("job")));
+                config.threads != null ? config.threads : Threads.numbered(threadName("job"), JobThread::new));
         ServedGroups.add(this);
     }
 
@@ -218,9 +223,8 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     }
 
     private void watch(Execution execution) {
-        if (poller.isCutOff()) {
-            execution.cancel("cut off from the cluster", true, INTERRUPT_GRACE);
-        } else if (execution.isOverdue()) {
+        execution.cancelIfCutOff();
+        if (execution.isOverdue()) {
             execution.cancel("timed out after " + Json.duration(execution.timeout()), false, terminateGrace());
         } else if (isDraining && MonotonicClock.hasPassed(drainDeadline)) {
             execution.cancel("the TaskTracker is shutting down", true, INTERRUPT_GRACE);
@@ -441,6 +445,19 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     }
 
     @Override
+    public List<String> traits() {
+        List<String> traits = new ArrayList<>();
+        traits.add("continues_at_most_once");
+        if (kinds().isEmpty() && !hasOwnRunner(COMMAND_KIND)) {
+            traits.add("excludes_commands");
+        }
+        if (!ProcessIdentities.contains(identity)) {
+            traits.add("fixed_identity");
+        }
+        return traits;
+    }
+
+    @Override
     public Map<String, String> labels() {
         return labels;
     }
@@ -482,7 +499,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             return true;
         }
         try {
-            threads.execute(essential(() -> complete(execution.run())));
+            threads.execute(essential(() -> complete(executions.attempts.run(execution))));
         } catch (RejectedExecutionException | OutOfMemoryError e) {
             LOG.error("cannot start a thread for " + execution + "; returning it to the cluster", e);
             executions.complete(Completion.unstarted(execution, "NO_SLOT"));

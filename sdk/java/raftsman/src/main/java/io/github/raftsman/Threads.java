@@ -2,6 +2,7 @@ package io.github.raftsman;
 
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.BiFunction;
 
 /** Creates named daemon threads, which do not keep the JVM alive. */
 final class Threads {
@@ -16,10 +17,14 @@ final class Threads {
 
     /** Returns a factory for threads named {@code name-1}, {@code name-2} and so on. */
     static ThreadFactory numbered(String name) {
+        return numbered(name, Thread::new);
+    }
+
+    static ThreadFactory numbered(String name, BiFunction<Runnable, String, Thread> constructor) {
         AtomicInteger count = new AtomicInteger();
         ClassLoader loader = Thread.currentThread().getContextClassLoader();
         return task -> {
-            Thread thread = new Thread(task, name + "-" + count.incrementAndGet());
+            Thread thread = constructor.apply(task, name + "-" + count.incrementAndGet());
             thread.setDaemon(true);
             // Use the class loader of the code that created the factory, whichever thread calls it.
             thread.setContextClassLoader(loader);

@@ -146,15 +146,11 @@ class CheckpointsTest {
 
     @Test
     void testerEnforcesAtMostOnce() {
-        TaskTracker.Builder worker = TaskTracker.builder("g").runners(new Sweeper());
-        Job byName = Job.of("sweep").atMostOnce(false);
-        assertTrue(JobTester.of(worker).run(byName).logs().get(0).text().contains("enforceAtMostOnce"));
-
+        TaskTracker.Builder worker = TaskTracker.builder("g");
         JobDefinition<String, Void> charge = JobDefinition.of("charge", String.class, Void.class);
-        worker.enforceAtMostOnce(true).runner(charge.defaults(job -> job.atMostOnce(true)), (payload, job) -> {
+        worker.runner(charge.defaults(job -> job.atMostOnce(true)), (payload, job) -> {
             throw new IllegalStateException("declined");
         });
-        assertEquals(Collections.emptyList(), JobTester.of(worker).run(byName).logs());
         TestRun<String> failed = JobTester.of(worker).run(Job.of("charge").atMostOnce(false));
         assertThrows(IllegalStateException.class, failed::resume);
     }

@@ -4,14 +4,17 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import io.github.raftsman.FakeJobTracker.Response;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.channels.Pipe;
 import java.time.Duration;
 import java.util.Map;
-import java.util.concurrent.CancellationException;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Covers how a save treats Java's interrupts. The conformance suite covers the other exemptions. */
+/** Covers how the rule for stops treats Java's interrupts. The conformance suite covers the rest. */
 @Timeout(60)
 class SaveAfterStopTest {
     private static final Duration FOREVER = Duration.ofDays(1);
@@ -42,41 +45,60 @@ class SaveAfterStopTest {
         }
     }
 
+    private void assertInterrupted(JobRunner runner) throws Exception {
+        assertEquals("EXECUTE_EXCEPTION", runCancelled(runner));
+        assertEquals(0, saves.get());
+    }
+
     @Test
-    void runnerThatSwallowsTheStopOfASaveDoesNotSucceed() throws Exception {
+    void loopThatTestsTheFlagDoesNotSucceed() throws Exception {
+        assertInterrupted(job -> {
+            while (!Thread.currentThread().isInterrupted()) {
+                LockSupport.parkNanos(OpenCalls.TICK.toNanos());
+            }
+            return Result.success();
+        });
+    }
+
+    @Test
+    void handlerThatRestoresTheFlagDoesNotSucceed() throws Exception {
+        assertInterrupted(job -> {
+            assertThrows(InterruptedException.class, () -> Thread.sleep(FOREVER.toMillis()));
+            Thread.currentThread().interrupt();
+            return Result.success();
+        });
+    }
+
+    @Test
+    void runnerWhoseChannelWasClosedByTheInterruptDoesNotSucceed() throws Exception {
+        assertInterrupted(job -> {
+            Pipe pipe = Pipe.open();
+            assertThrows(IOException.class, () -> pipe.source().read(ByteBuffer.allocate(1)));
+            pipe.sink().close();
+            return Result.success();
+        });
+    }
+
+    @Test
+    void loopThatToleratesBadRowsEndsAtItsSave() throws Exception {
+        assertInterrupted(job -> {
+            assertThrows(InterruptedException.class, () -> Thread.sleep(FOREVER.toMillis()));
+            assertThrows(JobStoppedError.class, () -> job.save("row", "1"));
+            return Result.success();
+        });
+    }
+
+    @Test
+    void cleanupCanBlockAndSave() throws Exception {
         Object action = runCancelled(job -> {
             workUntilInterrupted();
-            try {
+            job.cleanup(() -> {
+                Thread.sleep(1);
                 job.save("row", "1");
-            } catch (CancellationException stop) {
-                job.save("row", "2");
-            }
+            });
             return Result.success();
         });
         assertEquals("EXECUTE_EXCEPTION", action);
-        assertEquals(2, saves.get());
-    }
-
-    @Test
-    void handlerOfAnInterruptContinuesAfterItsSave() throws Exception {
-        Object action = runCancelled(job -> {
-            assertThrows(InterruptedException.class, () -> Thread.sleep(FOREVER.toMillis()));
-            job.save("row", "1");
-            return Result.later("cleaned up");
-        });
-        assertEquals("EXECUTE_LATER", action);
-    }
-
-    @Test
-    void loopThatHasSwallowedTheInterruptEndsAtItsSecondSave() throws Exception {
-        Object action = runCancelled(job -> {
-            assertThrows(InterruptedException.class, () -> Thread.sleep(FOREVER.toMillis()));
-            for (int row = 0; row < 10; row++) {
-                job.save("row", String.valueOf(row));
-            }
-            return Result.success();
-        });
-        assertEquals("EXECUTE_EXCEPTION", action);
-        assertEquals(2, saves.get());
+        assertEquals(1, saves.get());
     }
 }

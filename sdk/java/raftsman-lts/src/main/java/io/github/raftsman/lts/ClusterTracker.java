@@ -10,6 +10,7 @@ import io.github.raftsman.JobRunner;
 import io.github.raftsman.LogLevel;
 import io.github.raftsman.TaskTracker;
 import io.github.raftsman.WorkerHealth;
+import io.github.raftsman.internal.ProcessIdentities;
 import java.io.IOException;
 
 /** Implements LTS's TaskTracker on top of the Raftsman SDK. Internal; not an API for applications. */
@@ -39,7 +40,7 @@ public final class ClusterTracker implements AutoCloseable {
         }
         String generated = Identities.random("TT");
         try {
-            return directory == null ? generated : directory.identity(generated);
+            return directory == null ? ProcessIdentities.add(generated) : directory.identity(generated);
         } catch (IOException e) {
             throw new LtsRuntimeException("cannot store the TaskTracker's identity under " + settings.dataPath, e);
         }

@@ -3,6 +3,7 @@ package io.github.raftsman.spring;
 import io.github.raftsman.JobContext;
 import io.github.raftsman.JobParkedError;
 import io.github.raftsman.JobRunnerItem;
+import io.github.raftsman.JobStoppedError;
 import io.github.raftsman.internal.ExecutionDetails;
 import java.lang.reflect.Array;
 import java.lang.reflect.Method;
@@ -26,7 +27,8 @@ import org.springframework.util.ClassUtils;
  * observations would record an error, and a transaction would roll back work that a checkpoint records as done. The
  * TaskTracker knows that the run is parked, and ignores the returned value.
  *
- * <p>The interceptor also rolls back the transaction of a stopped runner, whose run will repeat the work.
+ * <p>The interceptor also rolls back the transaction of a stopped runner, whose run will repeat the work. If the
+ * execution has stored a checkpoint, a {@link JobStoppedError} becomes a normal return too, which cannot succeed.
  *
  * <p>This class has no order, so it runs after the post-processors that create proxies. It creates none itself.
  */
@@ -67,13 +69,15 @@ final class RunnerPostProcessor implements BeanPostProcessor {
         ENTERED.set(job);
         try {
             return call.proceed();
-        } catch (JobParkedError | Exception thrown) {
+        } catch (JobParkedError | JobStoppedError | Exception thrown) {
             // A future or a reflective call wraps the error, and the runner may wrap that checked exception again.
-            boolean isParking = NestedExceptionUtils.getMostSpecificCause(thrown) instanceof JobParkedError;
+            Throwable cause = NestedExceptionUtils.getMostSpecificCause(thrown);
+            boolean mustCommit =
+                    cause instanceof JobParkedError || (cause instanceof JobStoppedError && hasStoredWork(job));
             if (!isRunnerOf(job, call)) {
                 throw thrown;
             }
-            if (!isParking) {
+            if (!mustCommit) {
                 rollBackIfStopped(job, call, thrown);
                 throw thrown;
             }
@@ -87,11 +91,14 @@ final class RunnerPostProcessor implements BeanPostProcessor {
 
     /** A checkpoint makes the next execution skip the work before it, so that work must not be rolled back. */
     private static void rollBackIfStopped(JobContext job, MethodInvocation call, Throwable thrown) {
-        boolean hasStoredWork = job instanceof ExecutionDetails details && details.hasStoredWork();
-        if (HAS_TRANSACTIONS && !hasStoredWork && job.isCancelled()) {
+        if (HAS_TRANSACTIONS && !hasStoredWork(job) && job.isCancelled()) {
             Object target = call.getThis();
             StopRollback.mark(call.getMethod(), target == null ? null : target.getClass(), thrown);
         }
+    }
+
+    private static boolean hasStoredWork(JobContext job) {
+        return job instanceof ExecutionDetails details && details.hasStoredWork();
     }
 
     private static boolean isRunnerOf(JobContext job, MethodInvocation call) {

@@ -4,7 +4,6 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalStateException;
 
 import io.github.raftsman.Action;
-import io.github.raftsman.CheckpointsInTransaction;
 import io.github.raftsman.Job;
 import io.github.raftsman.JobContext;
 import io.github.raftsman.JobParkedError;
@@ -123,19 +122,6 @@ class ParkingTest {
         assertThat(events).containsExactly("commit", "rollback");
     }
 
-    @Test
-    void checkpointInsideATransactionWarns() {
-        TransactionTemplate transaction = new TransactionTemplate(new Transactions());
-        JobTester tester = JobTester.of(TaskTracker.builder("g").runner("import", job -> {
-            job.once("outside", String.class, () -> transaction.execute(status -> "1"));
-            transaction.executeWithoutResult(status -> job.save("inside", "1"));
-            return null;
-        }));
-        TestRun<String> run = tester.run(Job.of("import"));
-        assertThat(run.logs()).hasSize(1);
-        assertThat(run.logs().get(0).text()).contains("\"inside\" would survive a rollback");
-    }
-
     static class Ledger {
         final List<String> entries = new ArrayList<>();
 
@@ -172,8 +158,8 @@ class ParkingTest {
     }
 
     @Test
-    void rejectFailsTheRunBeforeTheWork() {
-        ledgerWith("checkpoints-in-transaction=reject").run(context -> {
+    void checkpointInATransactionFailsTheRunBeforeTheWork() {
+        ledgerWith("concurrency=1").run(context -> {
             for (String kind : List.of("debit", "import")) {
                 TestRun<String> run =
                         JobTester.of(context.getBean(TaskTracker.class)).run(Job.of(kind));
@@ -190,7 +176,6 @@ class ParkingTest {
     void rejectAllowsATransactionInsideOnce() {
         TransactionTemplate transaction = new TransactionTemplate(new Transactions());
         TaskTracker.Builder worker = TaskTracker.builder("g")
-                .checkpointsInTransaction(CheckpointsInTransaction.REJECT)
                 .runner(job -> Result.success(job.once("debit", String.class, () -> transaction.execute(any -> "1"))));
         assertThat(JobTester.of(worker).run(Job.of("k")).value()).isEqualTo("1");
     }
@@ -206,8 +191,13 @@ class ParkingTest {
     }
 
     @Test
-    void propertyEnforcesAtMostOnce() {
-        ledgerWith("enforce-at-most-once=true").run(context -> {
+    void atMostOnceIsEnforcedUnlessThePropertyIsFalse() {
+        ledgerWith("enforce-at-most-once=false").run(context -> {
+            JobTester tester = JobTester.of(context.getBean(TaskTracker.class));
+            TestRun<String> first = tester.run(Job.of("charge").atMostOnce(false));
+            assertThat(first.resume().result().error()).contains("declined");
+        });
+        ledgerWith("concurrency=1").run(context -> {
             JobTester tester = JobTester.of(context.getBean(TaskTracker.class));
             assertThatIllegalStateException()
                     .isThrownBy(tester.run(Job.of("charge").atMostOnce(false))::resume)

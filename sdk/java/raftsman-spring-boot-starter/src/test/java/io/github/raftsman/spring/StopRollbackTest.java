@@ -12,6 +12,7 @@ import java.util.UUID;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -43,6 +44,16 @@ class StopRollbackTest {
         public void checkpointed(JobContext job) throws InterruptedException {
             job.save("row", "1");
             new CountDownLatch(1).await();
+        }
+
+        @Transactional
+        @JobRunnerItem("looping")
+        public void looping(JobContext job) {
+            job.save("row", "1");
+            while (!job.isCancelled()) {
+                LockSupport.parkNanos(Duration.ofMillis(10).toNanos());
+            }
+            job.save("row", "2");
         }
 
         @Transactional(noRollbackFor = InterruptedException.class)
@@ -81,7 +92,13 @@ class StopRollbackTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"stopped, 1, rollback", "checkpointed, 3, commit", "exempt, 1, commit", "failed, 60, commit"})
+    @CsvSource({
+        "stopped, 1, rollback",
+        "checkpointed, 3, commit",
+        "looping, 3, commit",
+        "exempt, 1, commit",
+        "failed, 60, commit"
+    })
     void onlyAStopWithoutCheckpointsRollsBack(String kind, int timeoutSeconds, String expected) {
         String group = "stop-" + UUID.randomUUID();
         new ApplicationContextRunner()
@@ -89,6 +106,7 @@ class StopRollbackTest {
                 .withUserConfiguration(Proxies.class, Transfers.class, Transactions.class)
                 .withPropertyValues(
                         "raftsman.addr=" + System.getProperty("test.cluster"),
+                        "raftsman.tasktracker.checkpoints-in-transaction=store",
                         "raftsman.tasktracker.wait-for-ready=false",
                         "raftsman.tasktracker.node-group=" + group)
                 .run(context -> {

@@ -7,6 +7,9 @@ public interface ExecutionDetails {
     /** Returns whether this execution has stored a result or a cursor, or has tried to. */
     boolean hasStoredWork();
 
+    /** Returns whether the job may have learned of a stop request. Asking does not tell it. */
+    boolean wasToldToStop();
+
     /** Returns how many runs the schedule created before this one, if the job counts runs. */
     OptionalLong repeatedCount();
 }

@@ -6,6 +6,7 @@ import com.github.ltsopensource.core.logger.Logger;
 import com.github.ltsopensource.core.logger.LoggerFactory;
 import com.github.ltsopensource.tasktracker.Result;
 import com.github.ltsopensource.tasktracker.logger.BizLogger;
+import io.github.raftsman.internal.ExecutionDetails;
 import io.github.raftsman.lts.JobContexts;
 import io.github.raftsman.lts.JobLogWriter;
 import java.util.concurrent.ExecutionException;
@@ -36,7 +37,7 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
             JobRunner runner = runners.newRunner();
             io.github.raftsman.Result result =
                     result(runner instanceof InterruptibleJobRunner ? runInterruptibly((InterruptibleJobRunner) runner, context) : runWithLogger(runner, context));
-            if (!execution.isCancelled()) {
+            if (!(execution instanceof ExecutionDetails ? ((ExecutionDetails) execution).wasToldToStop() : execution.isCancelled())) {
                 return result;
             }
             // LTS runners usually catch the interrupt and return any action. Only an exception lets an interrupted job run again.
