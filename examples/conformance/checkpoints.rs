@@ -37,7 +37,7 @@ pub(crate) fn run_script<'a>(context: &'a JobContext, calls: &'a Value) -> BoxFu
 }
 
 async fn run_call<T: Typed>(context: &JobContext, call: &Value, value: &Value) -> JobResult<Value> {
-    let name = text(call, "name");
+    let (name, is_cleanup) = (text(call, "name"), call["cleanup"] == true);
     // A negative duration does not parse.
     let time = |field| duration(call, field).unwrap_or_default();
     match text(call, "op") {
@@ -47,7 +47,12 @@ async fn run_call<T: Typed>(context: &JobContext, call: &Value, value: &Value) -
                 run_script(context, &call["calls"]).await?;
                 Ok(T::build(value))
             };
-            return Ok(context.once(name, || work).await?.describe());
+            let stored = if is_cleanup {
+                context.cleanup_once(name, || work).await
+            } else {
+                context.once(name, || work).await
+            };
+            return Ok(stored?.describe());
         }
         "load" => return Ok(context.load::<T>(name).await?.map(|value| value.describe()).into()),
         "receive" => {
@@ -72,10 +77,10 @@ async fn run_call<T: Typed>(context: &JobContext, call: &Value, value: &Value) -
             let payload = received.payload.describe();
             return Ok(format!("{}:{}", received.signal, payload.as_str().unwrap_or_default()).into());
         }
-        "cancelled" => return Ok(context.is_cancelled().to_string().into()),
         "draining" => return Ok(context.is_draining().to_string().into()),
         "cursor_loop" => cursor_loop(context, call).await?,
         "key" => return Ok(context.checkpoint_key(name).into()),
+        "save" if is_cleanup => context.cleanup_save(name, T::build(value)).await?,
         "save" => context.save(name, T::build(value)).await?,
         "wait" => context.wait(name, time("duration")).await?,
         "wait_until" => {

@@ -67,17 +67,23 @@ impl RawRunner for Function {
 }
 
 async fn follow_commands(context: &JobContext, mut lines: UnboundedReceiver<Value>) -> JobResult<Bytes> {
-    let mut stopped = false;
+    let mut is_watching = !context.params().contains_key("unwatched");
     loop {
-        let line = tokio::select! {
-            () = context.stopped(), if !stopped => {
-                stopped = true;
-                let reason = context.stop_cause().map(ToString::to_string);
-                emit(&json!({ "event": "asked_to_stop", "execution": context.fencing_token().to_string(), "reason": reason }));
-                continue;
+        let line = if is_watching {
+            tokio::select! {
+                () = context.cancelled() => {
+                    is_watching = false;
+                    let reason = context.stop_cause().map(ToString::to_string);
+                    emit(&json!({ "event": "asked_to_stop", "execution": context.fencing_token().to_string(), "reason": reason }));
+                    continue;
+                }
+                line = lines.recv() => line,
             }
-            line = lines.recv() => line.unwrap_or_default(),
+        } else {
+            // A job that blocks its thread cannot be dropped after the grace period, so the suite decides when it ends.
+            tokio::task::block_in_place(|| lines.blocking_recv())
         };
+        let line = line.unwrap_or_default();
         match text(&line, "do") {
             "log" => context.biz_logger().log(level(&line), text(&line, "text")),
             "progress" if line["done"].is_number() => {

@@ -90,14 +90,18 @@ fn configure(line: &Value, functions: &Functions) -> TaskTrackerBuilder {
                 unknown => panic!("the kind {unknown:?} is not declared at most once"),
             };
         }
+    } else if line["kinds"].is_null() {
+        tracker = tracker.register_any(Function(functions.clone()));
     } else {
         for kind in texts(line, "kinds") {
             tracker = tracker.register_raw(kind, Function(functions.clone()));
         }
     }
-    if line["enforce_at_most_once"] == true {
-        tracker = tracker.enforce_at_most_once();
-    }
+    tracker = match line["enforce_at_most_once"].as_bool() {
+        Some(true) => tracker.enforce_at_most_once(),
+        Some(false) => tracker.no_enforce_at_most_once(),
+        None => tracker,
+    };
     if line["retry_undecodable"] == true { tracker.retry_undecodable() } else { tracker }
 }
 

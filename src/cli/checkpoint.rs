@@ -39,7 +39,7 @@ enum Call {
     /// Run a command unless it has already succeeded in this run, and print its stored output
     ///
     /// Its standard output may have at most 64 KiB. If it fails, nothing is stored and its exit code is
-    /// passed on.
+    /// passed on. Nor is anything stored if a stop of the job has signalled it.
     ///
     /// Example:
     ///   raftsman job submit sh --payload 'raftsman checkpoint once today -- date' --wait
@@ -47,6 +47,9 @@ enum Call {
     Once {
         /// Name of the checkpoint, which must be unique within the run
         name: String,
+        /// Run it even after the job was asked to stop, and likewise the calls that it makes
+        #[arg(long)]
+        cleanup: bool,
         /// Program and its arguments
         #[arg(last = true, required = true)]
         command: Vec<OsString>,
@@ -62,6 +65,9 @@ enum Call {
         /// New value, at most 64 KiB
         #[arg(allow_hyphen_values = true)]
         value: OsString,
+        /// Store it even after the job was asked to stop; the value must cover only finished work
+        #[arg(long)]
+        cleanup: bool,
     },
     /// Print a cursor
     ///
@@ -172,10 +178,13 @@ pub(crate) fn run_if_called_by_script() -> Option<ExitCode> {
     }
     let mut script = Script::current()?;
     let mut arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
-    // A cursor's value is data, even if it is spelled like the help flag.
-    if matches!(&arguments[..], [_, call, _, value] if call == "save" && (value == "-h" || value == "--help"))
+    // A cursor's value is data, even if it is spelled like a flag.
+    if let [_, call, flags @ .., _, value] = &arguments[..]
+        && call == "save"
+        && flags.iter().all(|flag| flag == "--cleanup")
+        && (value == "-h" || value == "--help" || value == "--cleanup" && arguments.len() == 4)
     {
-        arguments.insert(3, "--".into());
+        arguments.insert(arguments.len() - 1, "--".into());
     }
     let call = match CheckpointCommand::try_parse_from(arguments) {
         Ok(command) => Ok(command.call),
@@ -206,8 +215,11 @@ impl Call {
         let [terminate, _interrupt, _hangup] =
             [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()].map(signal);
         let bytes = |text: OsString| Bytes::from(text.into_vec());
+        let is_inside_cleanup = std::env::var_os(Script::CLEANUP_VARIABLE).is_some();
         let request = match self {
-            Call::Once { name, command } => return once::run(script, name, &command).await,
+            Call::Once { name, command, cleanup } => {
+                return once::run(script, name, &command, cleanup || is_inside_cleanup).await;
+            }
             Call::Load { name, default } => {
                 return print(script.request(&Request::Load { name }).await.or(default.map(bytes)));
             }
@@ -215,7 +227,9 @@ impl Call {
                 let is_draining = script.request(&Request::IsDraining).await.is_some();
                 return if is_draining { ExitCode::SUCCESS } else { ExitCode::FAILURE };
             }
-            Call::Save { name, value } => Request::Save { name, value: bytes(value) },
+            Call::Save { name, value, cleanup } => {
+                Request::Save { name, value: bytes(value), cleanup: cleanup || is_inside_cleanup }
+            }
             Call::Wait { name, until: Some(at), .. } => Request::WaitUntil { name, unix_ms: at.as_millis() },
             Call::Wait { name, duration, until: None } => {
                 Request::Wait { name, time: duration.expect("clap requires it without --until").into() }

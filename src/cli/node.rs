@@ -280,7 +280,8 @@ fn row(node: &pb::Node) -> Row<JsonObject> {
     let is_tasktracker = node.r#type() == pb::NodeType::Tasktracker;
     let executing =
         if is_tasktracker { format!("{}/{}", node.executing, node.capacity) } else { String::new() };
-    let kinds = if is_tasktracker && node.kinds.is_empty() { "all".into() } else { node.kinds.join(",") };
+    let all = if node.excludes_commands { "all except sh" } else { "all" };
+    let kinds = if is_tasktracker && node.kinds.is_empty() { all.into() } else { node.kinds.join(",") };
     Row {
         id: node.identity.clone(),
         cells: vec![

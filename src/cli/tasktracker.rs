@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::{Subcommand, ValueEnum};
 use raftsman_domain::http_request::{HTTP_KIND, V2_FIELD_NAMES, V2_LABEL};
+use raftsman_domain::shell_command::SHELL_KIND;
 use raftsman_domain::{FieldError, Millis, Route};
 use raftsman_net::tls::{Mode, Trust};
 use raftsman_platform::log_queue;
@@ -82,7 +83,7 @@ struct Run {
     /// shell: command to run with /bin/sh -c
     #[arg(long, value_name = "COMMAND", conflicts_with = "script_from_payload")]
     command: Option<String>,
-    /// shell: run each job's payload as the command
+    /// shell: run each job's payload as the command; the default --kind is then sh
     #[arg(long)]
     script_from_payload: bool,
     /// http: URL to POST jobs to
@@ -100,7 +101,7 @@ struct Run {
     /// Label that this TaskTracker offers to jobs that require it; repeatable
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_label)]
     labels: Vec<(String, String)>,
-    /// Only run jobs of this kind; repeatable. Default: all kinds except raftsman.http
+    /// Only run jobs of this kind; repeatable. Default: all kinds except sh and raftsman.http
     #[arg(long = "kind", value_name = "KIND")]
     kinds: Vec<String>,
     /// Maximum number of jobs to run at once
@@ -197,7 +198,7 @@ enum Background {
     /// Leave them running and list them in the job log
     #[default]
     Stay,
-    /// Stop them before the run finishes
+    /// Stop them and fail the run
     Stop,
 }
 
@@ -290,11 +291,13 @@ impl Run {
 
     /// Returns the sorted kinds of [`Run::runner`].
     fn runner_kinds(&self) -> BTreeSet<&str> {
-        self.kinds
-            .iter()
-            .map(String::as_str)
-            .filter(|kind| *kind != HTTP_KIND || !self.urls.allows_any())
-            .collect()
+        let named = self.kinds.iter().map(String::as_str);
+        let mut kinds: BTreeSet<&str> =
+            named.filter(|kind| *kind != HTTP_KIND || !self.urls.allows_any()).collect();
+        if kinds.is_empty() && self.script_from_payload {
+            kinds.insert(SHELL_KIND);
+        }
+        kinds
     }
 
     fn requests(&self, ca_file: Option<&Path>) -> Result<Option<RequestRunner>, Failure> {
@@ -344,16 +347,10 @@ impl Run {
         builder: TaskTrackerBuilder,
         runner: impl RawRunner + Clone,
     ) -> Result<TaskTrackerBuilder, Failure> {
-        if self.kinds.is_empty() {
-            if self.script_from_payload {
-                raftsman_log::warn!(
-                    "the payload of every job in this node group will run as a script; use \
-                     --kind sh to accept only script jobs"
-                );
-            }
+        let kinds = self.runner_kinds();
+        if kinds.is_empty() {
             return Ok(builder.register_any(runner));
         }
-        let kinds = self.runner_kinds();
         for kind in &kinds {
             raftsman_domain::Kind::new(kind)?;
         }
@@ -525,6 +522,18 @@ mod tests {
             ("--allow-url shop.example".into(), "--allow-url: \"shop.example\" must be a URL"),
         ] {
             assert!(problem(&flags).contains(expected), "{flags}: {}", problem(&flags));
+        }
+    }
+
+    #[test]
+    fn script_worker_takes_only_commands_unless_it_names_other_kinds() {
+        for (flags, kind) in
+            [("", "sh"), (" --allow-url http://127.0.0.1:1/", "sh"), (" --kind glue", "glue")]
+        {
+            assert_eq!(
+                run(&format!("--runner shell --script-from-payload{flags}")).runner_kinds(),
+                [kind].into()
+            );
         }
     }
 

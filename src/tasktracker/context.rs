@@ -15,7 +15,8 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::checkpoint::CheckpointSlot;
+use super::attempts::RunLock;
+use super::checkpoint::{CheckpointSlot, OnceScope};
 use super::workflow::{OutputSlot, WorkflowLink};
 use super::{BizLogger, Journal};
 
@@ -47,9 +48,11 @@ impl fmt::Display for StopCause {
 /// The stop signal of one execution. The session sets it and user code observes it.
 #[derive(Debug, Default)]
 pub(super) struct StopSignal {
-    cause: OnceLock<StopCause>,
+    request: OnceLock<StopRequest>,
     requested: Notify,
     observed: AtomicBool,
+    /// Whether the job has seen the stop outside any `once`, and so may have passed it on to all that are running.
+    has_spread: AtomicBool,
     killed: Notify,
     /// Cleanup tasks that must finish before the execution counts as ended.
     cleanup_tasks: Mutex<Vec<JoinHandle<()>>>,
@@ -60,8 +63,16 @@ pub(super) struct StopSignal {
     pub(super) grace: Duration,
     /// The last reported progress and total, which each checkpoint stores.
     pub(super) progress: Mutex<(u64, u64)>,
-    /// Whether the runner has asked if it should stop, whatever the answer was.
-    is_watched: AtomicBool,
+    /// Keeps later attempts of the run waiting, until this one has ended or parked.
+    pub(super) run_lock: Mutex<Option<RunLock>>,
+}
+
+#[derive(Debug)]
+pub(super) struct StopRequest {
+    pub(super) cause: StopCause,
+    pub(super) at: Instant,
+    /// The time from the request until the execution is killed.
+    pub(super) grace: Duration,
 }
 
 impl StopSignal {
@@ -70,9 +81,14 @@ impl StopSignal {
     }
 
     /// Asks the execution to stop. Only the first cause is recorded.
-    pub(super) fn request_stop(&self, cause: StopCause) {
-        let _ = self.cause.set(cause);
+    pub(super) fn request_stop_within(&self, cause: StopCause, grace: Duration) {
+        let _ = self.request.set(StopRequest { cause, at: Instant::now(), grace });
         self.requested.notify_waiters();
+    }
+
+    #[cfg(test)]
+    pub(super) fn request_stop(&self, cause: StopCause) {
+        self.request_stop_within(cause, self.grace);
     }
 
     /// Waits for a stop request, which this does not mark as observed.
@@ -80,14 +96,18 @@ impl StopSignal {
         let mut notified = pin!(self.requested.notified());
         // Register before checking the cause, so that a concurrent notification is not missed.
         notified.as_mut().enable();
-        if self.cause.get().is_none() {
+        if self.request.get().is_none() {
             notified.await;
         }
     }
 
     /// Returns the cause of the stop request, which this does not mark as observed.
     pub(super) fn cause(&self) -> Option<&StopCause> {
-        self.cause.get()
+        self.request().map(|request| &request.cause)
+    }
+
+    pub(super) fn request(&self) -> Option<&StopRequest> {
+        self.request.get()
     }
 
     /// Kills an execution that did not stop within its grace period.
@@ -100,15 +120,14 @@ impl StopSignal {
         self.killed.notified().await;
     }
 
-    /// Returns whether user code has observed the signal. If it has not, an error from it is a failure of the
-    /// job and not an interruption.
+    /// Returns whether the job was told of the stop, and therefore cannot succeed. If it was not, an error from it is a
+    /// failure of the job and not an interruption.
     pub(super) fn is_observed(&self) -> bool {
         self.observed.load(Ordering::Relaxed)
     }
 
-    /// Returns whether the runner handles a stop itself, because it watches for one or has observed it.
-    pub(super) fn is_handled(&self) -> bool {
-        self.is_watched.load(Ordering::Relaxed) || self.is_observed()
+    pub(super) fn has_spread(&self) -> bool {
+        self.has_spread.load(Ordering::Relaxed)
     }
 
     /// Waits for the tasks registered with [`JobContext::add_cleanup_task`].
@@ -120,8 +139,18 @@ impl StopSignal {
         }
     }
 
+    /// Records that the stop has made a call fail, which interrupts only the `once` calls around it.
     pub(super) fn mark_observed(&self) {
         self.observed.store(true, Ordering::Relaxed);
+        OnceScope::interrupt_current();
+    }
+
+    /// Records that the job has seen the stop. Outside a `once`, the caller may be a task that works for any of them.
+    pub(super) fn mark_seen(&self) {
+        self.mark_observed();
+        if OnceScope::current().is_none() {
+            self.has_spread.store(true, Ordering::Relaxed);
+        }
     }
 }
 
@@ -243,39 +272,21 @@ impl JobContext {
         Some(TraceContext { traceparent: trace.traceparent, tracestate: trace.tracestate })
     }
 
-    /// Waits until the execution is asked to stop. If the runner does not return within a grace period, its
-    /// future is dropped.
+    /// Waits until the execution is asked to stop. The execution then cannot succeed, whatever the runner returns. If the
+    /// runner does not return within a grace period, its future is dropped.
     pub async fn cancelled(&self) {
-        self.stop.is_watched.store(true, Ordering::Relaxed);
-        self.stopped().await;
-    }
-
-    /// Like [`JobContext::cancelled`], for the SDK and its conformance driver. It does not show that the runner handles a stop.
-    #[doc(hidden)]
-    pub async fn stopped(&self) {
         self.stop.requested().await;
-        self.stop.mark_observed();
+        self.stop.mark_seen();
     }
 
-    /// Returns whether the execution has been asked to stop.
+    /// Returns whether the execution has been asked to stop. Once this has returned true, the execution cannot succeed.
     pub fn is_cancelled(&self) -> bool {
         self.stop_cause().is_some()
     }
 
-    /// Returns why the execution was asked to stop, or `None` if it was not.
+    /// Like [`JobContext::is_cancelled`], and returns why the execution was asked to stop.
     pub fn stop_cause(&self) -> Option<&StopCause> {
-        self.stop.is_watched.store(true, Ordering::Relaxed);
-        self.observe_stop()
-    }
-
-    /// Like [`JobContext::is_cancelled`], for the SDK's own checks.
-    pub(super) fn is_stopped(&self) -> bool {
-        self.observe_stop().is_some()
-    }
-
-    /// Like [`JobContext::stop_cause`], for the SDK's own checks.
-    pub(super) fn observe_stop(&self) -> Option<&StopCause> {
-        self.stop.cause.get().inspect(|_| self.stop.mark_observed())
+        self.stop.cause().inspect(|_| self.stop.mark_seen())
     }
 
     /// Returns whether the TaskTracker has begun to drain, because it is shutting down or an operator has drained it. This

@@ -22,6 +22,7 @@
 //! `stream` carries the gRPC messages, `journal` buffers log lines and progress, `workflow` sends
 //! items and steps and reads inputs, and `checkpoint` stores results and parks runs.
 
+mod attempts;
 mod blocked_runners;
 mod checkpoint;
 mod context;
@@ -69,7 +70,7 @@ use futures_util::future::BoxFuture;
 use raftsman_connection::{Access, ClusterConnection, FailStore, FailStoreError, Leader, load_identity};
 use raftsman_domain::limits::CAPACITY_MAX;
 use raftsman_domain::{
-    BizLogLevel, Clock, FieldError, Identity, Kind, Labels, NodeGroup, Route, SystemClock,
+    BizLogLevel, Clock, FieldError, Identity, Kind, Labels, NodeGroup, Route, SystemClock, TrackerTraits,
 };
 use raftsman_net::tls::{Files, Mode, Port};
 use raftsman_platform::Probe;
@@ -308,9 +309,15 @@ impl TaskTrackerBuilder {
     }
 
     /// Calls [`JobContext::at_most_once`] before each runner whose payload has [`Payload::AT_MOST_ONCE`], if the job was submitted
-    /// without that option. By default such a run only logs a warning, and can start again.
+    /// without that option. This is the default.
     pub fn enforce_at_most_once(self) -> TaskTrackerBuilder {
-        self.typed_settings.enforce_at_most_once.store(true, Ordering::Relaxed);
+        self.typed_settings.ignore_at_most_once.store(false, Ordering::Relaxed);
+        self
+    }
+
+    /// Turns [`TaskTrackerBuilder::enforce_at_most_once`] off, so that a job that was submitted without that option can start again.
+    pub fn no_enforce_at_most_once(self) -> TaskTrackerBuilder {
+        self.typed_settings.ignore_at_most_once.store(true, Ordering::Relaxed);
         self
     }
 
@@ -328,7 +335,8 @@ impl TaskTrackerBuilder {
         self
     }
 
-    /// Registers the fallback runner for all kinds that have no runner of their own.
+    /// Registers the fallback runner for all kinds that have no runner of their own. Commands, which have the kind `sh`, go
+    /// only to a TaskTracker that registers that kind.
     pub fn register_any(mut self, runner: impl RawRunner) -> TaskTrackerBuilder {
         self.runners.any = Some(Arc::new(runner));
         self
@@ -517,6 +525,11 @@ impl TaskTrackerBuilder {
         Route::check_labels(&self.labels, Route::OFFERED_LABELS_MAX)?;
         let settings = raftsman_connection::connect_config(self.addresses.as_deref(), self.access)?;
         let host = raftsman_platform::host();
+        let traits = TrackerTraits {
+            excludes_commands: self.runners.excludes_commands(),
+            fixed_identity: self.identity.is_some() || self.data_dir.is_some(),
+            continues_at_most_once: true,
+        };
         let identity = resolve_identity(self.identity, self.data_dir.as_ref(), &host)?;
         let store = match &self.data_dir {
             Some(directory) => FailStore::open(directory, FAILSTORE_BYTES_MAX)?,
@@ -534,6 +547,7 @@ impl TaskTrackerBuilder {
             process_number: process_number(),
             capacity: self.concurrency,
             kinds: self.runners.kinds(),
+            traits,
             labels: self.labels,
             host,
             pid: std::process::id(),

@@ -15,13 +15,15 @@ use anyhow::anyhow;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use raftsman_connection::{execution_header, with_execution, with_trace};
-use raftsman_domain::{Clock, ExecutionId, Outcome, Timestamp};
+use raftsman_domain::shell_command::SHELL_KIND;
+use raftsman_domain::{Action, Clock, ExecutionId, Outcome, Timestamp};
 use raftsman_protocol::{pb, read_duration, read_timestamp};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use tracing::Instrument;
 
+use super::attempts::{Attempt, Attempts};
 use super::context::StopSignal;
 use super::failure::panics::panicked;
 use super::failure::{self, FailedExecution, FailureCause, FailureHook};
@@ -66,6 +68,11 @@ impl Runners {
         if self.any.is_some() { Vec::new() } else { self.by_kind.keys().cloned().collect() }
     }
 
+    /// A fallback runner would take a command for its own data.
+    pub(super) fn excludes_commands(&self) -> bool {
+        self.any.is_some() && !self.by_kind.contains_key(SHELL_KIND)
+    }
+
     fn for_kind(&self, kind: &str) -> Option<Arc<dyn RawRunner>> {
         let runner = self.by_kind.get(kind).or(self.any.as_ref())?;
         Some(middleware::wrap(Arc::clone(runner), &self.middleware))
@@ -81,6 +88,7 @@ pub(super) struct RunnerPool {
     /// The grace period of new executions.
     pub(super) grace: Duration,
     active: BTreeMap<ExecutionId, ActiveExecution>,
+    attempts: Attempts,
     /// Receives the ended executions. The channel is sized for the initial concurrency, so that a send does
     /// not normally wait.
     ends: mpsc::Sender<EndedExecution>,
@@ -88,6 +96,7 @@ pub(super) struct RunnerPool {
 
 #[derive(Debug)]
 struct ActiveExecution {
+    run_id: String,
     stop: Arc<StopSignal>,
     task: AbortHandle,
 }
@@ -107,6 +116,7 @@ impl RunnerPool {
             link,
             grace: GRACE_DEFAULT.into(),
             active: BTreeMap::new(),
+            attempts: Attempts::default(),
             ends,
         }
     }
@@ -119,10 +129,11 @@ impl RunnerPool {
         let started_at = self.clock.wall();
         let runner = self.runners.for_kind(&push.kind);
         let logged = runner.as_ref().is_some_and(|runner| runner.logs_failures()).then(|| Arc::clone(&push));
+        let (attempt, run_id) = (self.attempts.begin(&push, &payload), push.run_id.clone());
         let (context, begin) = self.context(push, Arc::clone(&stop), started_at);
         let hook = self.runners.on_failure.clone().map(|hook| (hook, context.clone()));
         // Box the future first, so that passing it on moves only a pointer.
-        let running = Box::pin(catch_panic(run(runner, context, payload, begin)));
+        let running = Box::pin(catch_panic(run(runner, context, payload, begin, attempt.clone())));
         let order = Arc::clone(&stop);
         let (ends, clock) = (self.ends.clone(), Arc::clone(&self.clock));
         let task = tokio::spawn(async move {
@@ -131,11 +142,12 @@ impl RunnerPool {
             let stop = order.cause().filter(|_| interrupted);
             let Conclusion { outcome, origin, failure } = conclude(result, &order, stop, logged.as_deref());
             order.wait_for_cleanup().await;
+            attempt.end(&order, (outcome.action == Action::ExecuteSuccess).then_some(&outcome.result));
             let ended_at = clock.wall();
             match (hook, failure) {
                 // The box keeps this state out of the future of every other execution.
                 (Some((hook, context)), Some((error, cause))) => {
-                    let is_permanent = outcome.action == raftsman_domain::Action::ExecuteFailed;
+                    let is_permanent = outcome.action == Action::ExecuteFailed;
                     let retries_left = if is_permanent { Some(0) } else { context.retries_left() };
                     let failure = FailedExecution { context, error, cause, retries_left };
                     Box::pin(failure::report(hook, failure)).await;
@@ -147,7 +159,7 @@ impl RunnerPool {
                 .send(EndedExecution { execution, outcome, origin, interrupted, started_at, ended_at })
                 .await;
         });
-        self.active.insert(execution, ActiveExecution { stop, task: task.abort_handle() });
+        self.active.insert(execution, ActiveExecution { run_id, stop, task: task.abort_handle() });
     }
 
     /// Returns the context of an execution, and its start if that is in the future.
@@ -171,10 +183,20 @@ impl RunnerPool {
         self.link.is_draining.store(is_draining, Ordering::Relaxed);
     }
 
-    /// Asks an execution to stop.
-    pub(super) fn stop(&self, execution: ExecutionId, cause: StopCause) {
+    /// Returns the executions whose at-most-once mark was committed since the last call.
+    pub(super) fn take_confirmed_marks(&self) -> Vec<ExecutionId> {
+        std::mem::take(&mut self.link.confirmed_marks.lock())
+    }
+
+    /// Notes that the cluster has accepted the result of an execution.
+    pub(super) fn on_accepted(&mut self, execution: ExecutionId) {
+        self.attempts.forget(execution);
+    }
+
+    /// Asks an execution to stop. It will be killed after `grace`.
+    pub(super) fn stop(&self, execution: ExecutionId, cause: StopCause, grace: Duration) {
         if let Some(active) = self.active.get(&execution) {
-            active.stop.request_stop(cause);
+            active.stop.request_stop_within(cause, grace);
         }
     }
 
@@ -187,7 +209,9 @@ impl RunnerPool {
 
     /// Removes an ended execution and returns its remaining log lines.
     pub(super) fn remove(&mut self, execution: ExecutionId) -> Vec<pb::BizLogLine> {
-        self.active.remove(&execution);
+        if let Some(active) = self.active.remove(&execution) {
+            self.attempts.end(execution, active.run_id);
+        }
         self.journal.close(execution)
     }
 }
@@ -203,6 +227,7 @@ fn run(
     context: JobContext,
     payload: Bytes,
     begin: Option<Instant>,
+    attempt: Attempt,
 ) -> impl Future<Output = JobResult<Bytes>> + Send + 'static {
     let push = &context.push;
     let span =
@@ -211,10 +236,17 @@ fn run(
     let header = execution_header(context.fencing_token(), context.node_group(), context.tasktracker());
     let running = async move {
         let runner = runner.ok_or_else(|| JobError::fail(format!("no runner for {:?}", context.kind())))?;
+        tokio::select! {
+            biased;
+            earlier = attempt.take_turn(&context.stop) => if let Some(result) = earlier {
+                return Ok(result);
+            },
+            () = context.cancelled() => return Err(anyhow!("an earlier attempt of the run had not ended")),
+        }
         if let Some(begin) = begin {
             tokio::select! {
                 () = tokio::time::sleep_until(begin) => {}
-                () = context.stopped() => return Err(JobError::Cancelled.into()),
+                () = context.cancelled() => return Err(JobError::Cancelled.into()),
             }
         }
         let result = catch_panic(runner.run_raw(context.clone(), payload)).await;
@@ -285,19 +317,31 @@ fn conclude(
     };
     let convert = || match signal.checkpoints.overrule(result) {
         Ok(result) => Conclusion { outcome: outcome(Ok(result)), origin: None, failure: None },
-        Err(error) => of_error(error),
+        Err(error) => of_error(as_interruption(error, signal, stop)),
     };
     std::panic::catch_unwind(AssertUnwindSafe(convert))
         .unwrap_or_else(|panic| of_error(panicked(panic.as_ref())))
 }
 
+/// Discards the outcome that a job has chosen after the TaskTracker interrupted it for its own reasons, so that a deploy
+/// neither fails the run nor uses a retry.
+fn as_interruption(error: anyhow::Error, signal: &StopSignal, stop: Option<&StopCause>) -> anyhow::Error {
+    let is_returned = matches!(stop, Some(StopCause::CutOff | StopCause::Draining));
+    if is_returned && !signal.checkpoints.is_parked() && failed(&error).action != Action::ExecuteException {
+        return anyhow!("{error:#}");
+    }
+    error
+}
+
 #[cfg(test)]
 mod tests {
-    use raftsman_domain::{Action, BizLogLevel, Millis, SystemClock};
+    use raftsman_domain::{BizLogLevel, Millis, SystemClock};
     use raftsman_protocol::{Payload, timestamp};
 
     use super::super::{ErrorName, JobRunner, runner::TypedRunner};
     use super::*;
+
+    const GRACE: Duration = Duration::from_secs(10);
 
     #[derive(serde::Serialize, serde::Deserialize)]
     struct Order {
@@ -322,6 +366,14 @@ mod tests {
             "wait" => {
                 context.cancelled().await;
                 Err(JobError::Cancelled.into())
+            }
+            "break" => {
+                context.cancelled().await;
+                Ok("half done".into())
+            }
+            "decline" => {
+                context.cancelled().await;
+                Err(JobError::fail("card declined"))
             }
             "later" => Err(JobError::later("busy")),
             "snooze" => context.snooze(Duration::from_secs(60)).await,
@@ -396,7 +448,7 @@ mod tests {
     #[tokio::test]
     async fn an_execution_stops_when_it_is_asked_and_is_killed_when_it_does_not() {
         let stopped = run_to_end("order", r#"{"what":"wait"}"#, |pool| {
-            pool.stop(ExecutionId::from_u64(7), StopCause::TimedOut);
+            pool.stop(ExecutionId::from_u64(7), StopCause::TimedOut, GRACE);
         });
         assert_eq!(stopped.await, (Action::ExecuteException, "cancelled".into()));
         let killed = run_to_end("order", r#"{"what":"hang"}"#, |pool| pool.kill(ExecutionId::from_u64(7)));
@@ -408,7 +460,7 @@ mod tests {
         for (what, interrupted) in [("panic", false), ("wait", true)] {
             let (mut pool, mut ends) = pool();
             begin(&mut pool, "order", &format!(r#"{{"what":"{what}"}}"#), None);
-            pool.stop(ExecutionId::from_u64(7), StopCause::CutOff);
+            pool.stop(ExecutionId::from_u64(7), StopCause::CutOff, GRACE);
             let ended = ends.recv().await.expect("it ends");
             assert_eq!(
                 (ended.outcome.action, ended.interrupted),
@@ -419,11 +471,29 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn only_a_job_that_was_never_told_chooses_its_outcome_after_a_drain() {
+        for (what, expected) in [
+            ("ship", Action::ExecuteSuccess),
+            ("fail", Action::ExecuteFailed),
+            ("break", Action::ExecuteException),
+            ("decline", Action::ExecuteException),
+        ] {
+            let drain =
+                |pool: &mut RunnerPool| pool.stop(ExecutionId::from_u64(7), StopCause::Draining, GRACE);
+            assert_eq!(
+                run_to_end("order", &format!(r#"{{"what":"{what}"}}"#), drain).await.0,
+                expected,
+                "{what}"
+            );
+        }
+    }
+
+    #[tokio::test]
     async fn delayed_execution_can_be_stopped_before_it_starts() {
         let (mut pool, mut ends) = pool();
         let start_at = Some(timestamp(SystemClock.wall() + Millis::from_secs(3600)));
         begin(&mut pool, "order", r#"{"what":"panic"}"#, start_at);
-        pool.stop(ExecutionId::from_u64(7), StopCause::Terminated("by ann".into()));
+        pool.stop(ExecutionId::from_u64(7), StopCause::Terminated("by ann".into()), GRACE);
         assert_eq!(ends.recv().await.expect("it ends").outcome.error, "cancelled");
     }
 
@@ -465,9 +535,9 @@ mod tests {
             let expected = Vec::from_iter(
                 (cause == StopCause::TimedOut).then_some("timeout ran longer than its run timeout"),
             );
-            assert_eq!(failures("wait", |pool, id| pool.stop(id, cause.clone())).await, expected);
+            assert_eq!(failures("wait", |pool, id| pool.stop(id, cause.clone(), GRACE)).await, expected);
             let kill = |pool: &RunnerPool, id| {
-                pool.stop(id, cause.clone());
+                pool.stop(id, cause.clone(), GRACE);
                 pool.kill(id);
             };
             assert_eq!(failures("hang", kill).await, expected);

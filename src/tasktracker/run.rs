@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raftsman_connection::{Backoff, ClusterConnection, ClusterView, FailStore, Leader, LogThrottle, Target};
-use raftsman_domain::{Clock, Millis, Timestamp};
+use raftsman_domain::{Clock, ExecutionId, Millis, Timestamp};
 use raftsman_fault_injection::failpoint::failpoint;
 use raftsman_platform::{MachineInfo, Probe};
 use raftsman_protocol::{Reason, pb, timestamp};
@@ -261,6 +261,9 @@ impl EventLoop {
 
     /// Performs the effects of the latest events, and any work that is due.
     fn step(&mut self, mut effects: Vec<Effect>) -> Result<(), TaskTrackerError> {
+        for execution in self.pool.take_confirmed_marks() {
+            self.on(Event::MarkConfirmed(execution), &mut effects);
+        }
         let now = self.now();
         self.reconnect_if_stalled(now, &mut effects);
         self.continue_move(&mut effects);
@@ -327,7 +330,7 @@ impl EventLoop {
                 self.pool.grace = self.session.grace().into();
                 self.pool.start(push, payload);
             }
-            Effect::Stop(execution, cause) => self.pool.stop(execution, cause),
+            Effect::Stop { execution, cause, grace } => self.pool.stop(execution, cause, grace.into()),
             Effect::Kill(execution) => self.pool.kill(execution),
             save @ (Effect::SaveResult(_) | Effect::SaveLines(_)) => drop(self.persist_results(vec![save])),
             Effect::RemoveResults(executions) => {
@@ -427,6 +430,13 @@ impl EventLoop {
                 let is_welcome = matches!(message, pb::session_response::Message::Welcome(_));
                 if let Some(stream) = &mut self.stream {
                     stream.on_received(&message);
+                }
+                if let pb::session_response::Message::CompletedAck(ack) = &message {
+                    for answer in
+                        ack.answers.iter().filter(|it| it.outcome() == pb::CompletedOutcome::Accepted)
+                    {
+                        self.pool.on_accepted(ExecutionId::from_u64(answer.execution));
+                    }
                 }
                 self.received_at = self.now();
                 self.session.on(Event::Received(message), self.received_at, effects);

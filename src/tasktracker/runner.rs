@@ -108,7 +108,7 @@ pub trait RawRunner: Send + Sync + 'static {
 #[derive(Default)]
 pub(super) struct TypedSettings {
     pub(super) retry_undecodable: AtomicBool,
-    pub(super) enforce_at_most_once: AtomicBool,
+    pub(super) ignore_at_most_once: AtomicBool,
 }
 
 /// Adapts a typed runner to [`RawRunner`] by decoding the payload and encoding the result as JSON.
@@ -135,28 +135,17 @@ impl<P: Payload, R: JobRunner<P>> TypedRunner<P, R> {
             let is_retried = P::RETRY_UNDECODABLE || self.settings.retry_undecodable.load(Ordering::Relaxed);
             if is_retried { anyhow::Error::msg(why) } else { JobError::fail(why) }
         })?;
-        if P::AT_MOST_ONCE && !context.push.at_most_once() {
-            self.protect(&context).await?;
+        if P::AT_MOST_ONCE
+            && !context.push.at_most_once()
+            && !self.settings.ignore_at_most_once.load(Ordering::Relaxed)
+        {
+            context.at_most_once().await?;
         }
         let output = self.runner.run(context, payload).await?;
         let result = encode(&output)
             .map_err(|error| JobError::fail(format!("the result cannot be written as JSON: {error}")))?;
         // Middleware must see this failure, so it cannot wait for the pool's check.
         within_limit(result.into())
-    }
-
-    /// Handles a run of an at-most-once kind that was submitted without that option.
-    async fn protect(&self, context: &JobContext) -> JobResult {
-        if self.settings.enforce_at_most_once.load(Ordering::Relaxed) {
-            return context.at_most_once().await;
-        }
-        if context.push.at_most_once == Some(false) {
-            context.biz_logger().warn(
-                "the job is defined as at most once, but was submitted without that option and can start again; to protect \
-                 every run, call enforce_at_most_once on the TaskTracker's builder",
-            );
-        }
-        Ok(())
     }
 }
 

@@ -162,7 +162,7 @@ async fn wait_or_stop(
     if let Ok(end) = tokio::time::timeout(after, ended.recv()).await {
         return end;
     }
-    pool.stop(execution, cause);
+    pool.stop(execution, cause, GRACE);
     if let Ok(end) = tokio::time::timeout(GRACE, ended.recv()).await {
         return end;
     }

@@ -110,8 +110,14 @@ impl FakeSession {
 
     async fn push(&self, n: u64, term: u64, text: &str) {
         let payload = bytes::Bytes::from(format!("{text:?}"));
-        let job =
-            pb::JobPush { execution: n << 20, term, kind: "note".into(), payload, ..Default::default() };
+        let job = pb::JobPush {
+            execution: n << 20,
+            run_id: format!("{n}.0/0"),
+            term,
+            kind: "note".into(),
+            payload,
+            ..Default::default()
+        };
         self.send(FromCluster::Push(pb::Push { jobs: vec![job] })).await;
     }
 

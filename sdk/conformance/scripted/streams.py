@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Iterator
 from typing import Protocol
 
@@ -9,7 +10,7 @@ from .cluster import Cluster
 from .values import ApiError, Json
 
 HEARTBEAT_INTERVAL = "200ms"
-# A watch notices within this many seconds that its client has gone.
+# A waiting stream notices within this many seconds that its client has gone.
 WATCH_PAUSE = 1.0
 
 
@@ -52,6 +53,7 @@ class Session:
         self.held = {*self.hello.get("running", []), *self.hello.get("owed", [])}
         self.stops_sent: set[str] = set()
         self.drain_sent = False
+        self.has_lease = threading.Event()
         self.draining = bool(self.hello.get("draining"))
 
     def run(self) -> None:
@@ -66,6 +68,9 @@ class Session:
             return
         self.stream.send({"welcome": {**update, "term": self.cluster.term, "heartbeat_interval": HEARTBEAT_INTERVAL, "leader": "n1"}})
         self.stream.spawn(self.receive)
+        # A TaskTracker that has lost its lease has no free slots until a heartbeat is acknowledged.
+        while self.stream.is_open() and not self.has_lease.wait(WATCH_PAUSE):
+            pass
         while self.stream.is_open():
             self.deliver(update)
             update = self.poll()
@@ -95,6 +100,7 @@ class Session:
             (name, message), = request.items()
             if name == "heartbeat" and self.stream.node not in self.cluster.frozen:
                 self.stream.send({"heartbeat_ack": {"sequence": message["sequence"]}})
+                self.has_lease.set()
             elif name == "completed" and message.get("results"):
                 response = self.call("complete", {"results": message["results"]})
                 self.held -= {each["execution"] for each in response["answers"]}

@@ -3,14 +3,13 @@
 use std::ffi::OsString;
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::Path;
 use std::process::{Command, ExitCode, ExitStatus, Stdio};
 
 use bytes::Bytes;
 use raftsman_domain::checkpoint::limits::VALUE_BYTES_MAX;
 use raftsman_tasktracker::script_checkpoints::{OnceEnd, Request, Script};
 
-use super::print;
+use super::{EXIT_TERMINATED, print};
 
 /// The exit codes of shells. A signal's number is added to the last one.
 const CANNOT_EXECUTE: u8 = 126;
@@ -24,13 +23,19 @@ struct Finished {
     stdout_bytes: usize,
 }
 
-pub(super) async fn run(mut script: Script, name: String, command: &[OsString]) -> ExitCode {
-    if let Some(stored) = script.request(&Request::Once { name: name.clone() }).await {
+pub(super) async fn run(mut script: Script, name: String, command: &[OsString], cleanup: bool) -> ExitCode {
+    if let Some(stored) = script.request(&Request::Once { name: name.clone(), cleanup }).await {
         return print(Some(stored));
     }
     // A later execution would lose the command's items and steps. A separate file shows whether it writes any.
     let items = script.directory().join(format!("once-{:016x}", fastrand::u64(..)));
-    let code = match execute(&name, command, &items) {
+    let mut program = Command::new(&command[0]);
+    program.args(&command[1..]).env("RAFTSMAN_ITEMS", &items).env("RAFTSMAN_STEPS", &items);
+    program.env(Script::ONCE_VARIABLE, name);
+    if cleanup {
+        program.env(Script::CLEANUP_VARIABLE, "true");
+    }
+    let code = match execute(program) {
         Ok(Finished { status, stdout, stdout_bytes }) if status.success() => {
             let end = if items.exists() {
                 OnceEnd::WroteItemsOrSteps
@@ -39,7 +44,8 @@ pub(super) async fn run(mut script: Script, name: String, command: &[OsString]) 
             } else {
                 OnceEnd::Succeeded { stdout }
             };
-            return print(script.end_once(&end).await);
+            let stored = script.end_once(&end).await;
+            return if stored.is_some() { print(stored) } else { ExitCode::from(EXIT_TERMINATED) };
         }
         Ok(Finished { status, stdout, .. }) => {
             print(Some(stdout));
@@ -56,10 +62,7 @@ pub(super) async fn run(mut script: Script, name: String, command: &[OsString]) 
 }
 
 /// Blocks the thread, because this process has nothing else to do.
-fn execute(name: &str, words: &[OsString], items: &Path) -> io::Result<Finished> {
-    let mut command = Command::new(&words[0]);
-    command.args(&words[1..]).env("RAFTSMAN_ITEMS", items).env("RAFTSMAN_STEPS", items);
-    command.env(Script::ONCE_VARIABLE, name);
+fn execute(mut command: Command) -> io::Result<Finished> {
     let mut child = command.stdout(Stdio::piped()).spawn()?;
     let (mut pipe, mut stdout) = (child.stdout.take().expect("stdout is a pipe"), Vec::new());
     let kept = (&mut pipe).take(VALUE_BYTES_MAX as u64).read_to_end(&mut stdout)?;

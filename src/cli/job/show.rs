@@ -302,7 +302,11 @@ impl Get {
                 ));
             }
             Some(RawField::Payload) => return Ok(write_raw(&job.spec.unwrap_or_default().payload)?),
-            Some(RawField::Result) => return Ok(write_raw(&job.run.unwrap_or_default().result)?),
+            Some(RawField::Result) => {
+                let result = job.run.unwrap_or_default().result;
+                write_raw(&result)?;
+                return super::wait::check_is_whole(&result);
+            }
             None => {}
         }
         let output = global.output();

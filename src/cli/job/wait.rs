@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use raftsman_client::{ClientError, JobClient};
-use raftsman_domain::Millis;
+use raftsman_domain::limits::RESULT_BYTES_MAX;
+use raftsman_domain::{Millis, Outcome};
 use raftsman_protocol::{Reason, display_message, pb};
 
 use super::super::GlobalOptions;
@@ -58,6 +59,16 @@ pub(super) struct Waiter<'a> {
     pub(super) raw: bool,
 }
 
+/// Fails if `--raw` has written a result that lacks a part, so that a script does not go on with a damaged file.
+pub(super) fn check_is_whole(result: &[u8]) -> CommandResult {
+    if !Outcome::is_cut(result) {
+        return Ok(());
+    }
+    Err(Failure::Failed(anyhow::anyhow!(
+        "the result is incomplete, because it was cut to {RESULT_BYTES_MAX} bytes; let the job write its output to a file"
+    )))
+}
+
 impl Waiter<'_> {
     /// Waits for `id` to finish, prints its final state, and fails unless it succeeded.
     pub(super) async fn wait_for(self, client: &JobClient, id: &str) -> CommandResult {
@@ -86,6 +97,9 @@ impl Waiter<'_> {
         let run = ended.run.clone().unwrap_or_default();
         if self.raw {
             ignore_closed_pipe(write_raw(&run.result))?;
+            if succeeded {
+                check_is_whole(&run.result)?;
+            }
         } else {
             let columns =
                 [column("ID"), column("STATE"), column("RESULT"), column("ERROR"), wide("ATTEMPTS")];

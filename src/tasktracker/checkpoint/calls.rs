@@ -13,6 +13,7 @@ use raftsman_domain::checkpoint::limits::VALUE_BYTES_MAX;
 use raftsman_protocol::pb;
 use tokio::task::JoinSet;
 
+use super::Purpose;
 use super::state::{Halt, State};
 use crate::workflow::LinkError;
 use crate::{JobContext, JobResult};
@@ -41,7 +42,7 @@ impl JobContext {
 }
 
 impl<'a> Checkpoints<'a> {
-    pub(crate) async fn begin_once(self, name: &'a str) -> JobResult<Once<'a>> {
+    pub(crate) async fn begin_once(self, name: &'a str, purpose: Purpose) -> JobResult<Once<'a>> {
         let _turn = self.state.turn.read().await;
         self.store_dropped_results().await?;
         if let Some(stored) = self.claim(name, Kind::Result).await? {
@@ -49,13 +50,14 @@ impl<'a> Checkpoints<'a> {
         }
         // The call is already listed as running, so a concurrent failure of the job cannot miss it.
         let running = RunningOnce { checkpoints: self, name };
-        self.check_can_start()?;
+        self.check_can_start(purpose)?;
         Ok(Once::Running(running))
     }
 
-    pub(crate) async fn save(self, name: &str, value: Bytes) -> JobResult {
+    pub(crate) async fn save(self, name: &str, value: Bytes, purpose: Purpose) -> JobResult {
         self.check_size(name, value.len())?;
         self.claim(name, Kind::Cursor).await?;
+        self.check_stop(purpose)?;
         let sequence = self.state.names.lock().next_sequence(name);
         let (context, name) = (self.context.clone(), name.to_owned());
         in_background(Box::pin(async move {
@@ -73,13 +75,11 @@ impl<'a> Checkpoints<'a> {
     pub(super) async fn mark_at_most_once(self) -> JobResult {
         let _turn = self.state.turn.read().await;
         self.state.check()?;
-        self.check_can_start()?;
+        self.check_can_start(Purpose::Progress)?;
         self.state.waits.lock().is_marked = true;
-        self.write("", Operation::AtMostOnce(true)).await.map(drop)
-    }
-
-    pub(super) fn is_at_most_once(self) -> bool {
-        self.context.push.at_most_once() || self.state.waits.lock().is_marked
+        self.write("", Operation::AtMostOnce(true)).await?;
+        self.context.link.confirmed_marks.lock().push(self.context.execution_id());
+        Ok(())
     }
 
     pub(crate) fn check_size(self, name: &str, bytes: usize) -> JobResult {
@@ -181,6 +181,8 @@ impl<'a> Checkpoints<'a> {
         let response = self.call(action, request).await;
         let response = response.map_err(|error| self.state.halt(Halt::Failed(error)))?;
         if response.park {
+            // The run may return at once, and must not wait for a runner that ignores the error.
+            self.context.stop.run_lock.lock().take();
             return Err(self.state.halt(Halt::Parked(format!("parked to {action}"))));
         }
         if let Some(stored) = &response.checkpoint {

@@ -1,6 +1,7 @@
 //! Orders the checkpoint calls of one execution with its end.
 //!
-//! After a stop or a failure no `once` starts its work, and the outcome waits for the work that has started.
+//! After a stop or a failure no `once` starts its work, and the outcome waits for the work that has started. A job that was
+//! told of a stop cannot succeed.
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
@@ -8,8 +9,8 @@ use std::time::Duration;
 use anyhow::bail;
 use bytes::Bytes;
 
+use super::Purpose;
 use super::calls::Checkpoints;
-use crate::session::CUT_OFF_GRACE;
 use crate::{JobContext, JobError, JobResult, StopCause};
 
 /// How often a pause checks its condition.
@@ -20,7 +21,7 @@ const ONCE_SHARE_OF_GRACE: f64 = 0.8;
 impl JobContext {
     /// Returns the runner's result, or an error if its calls are incomplete. A failure waits for running work.
     pub(crate) async fn end_checkpoints<T>(&self, result: JobResult<T>) -> JobResult<T> {
-        if result.is_ok() && !self.stop.checkpoints.is_used() {
+        if result.is_ok() && !self.stop.checkpoints.is_used() && !self.stop.is_observed() {
             return result;
         }
         let result = result.and_then(|value| self.checkpoints().check_can_succeed().map(|()| value));
@@ -45,9 +46,6 @@ impl Checkpoints<'_> {
         let result = call.await;
         drop(running);
         if result.is_err() {
-            if self.context.is_stopped() {
-                self.state.incomplete.lock().insert(super::ENCLOSING_ONCE.try_with(String::clone).ok());
-            }
             drop(tokio::time::timeout(limit, lock.write()).await);
         }
         result
@@ -69,12 +67,10 @@ impl Checkpoints<'_> {
     /// Pauses after a stop request until no `once` runs, because an interrupted one would repeat.
     #[cfg_attr(not(any(test, feature = "cli")), expect(dead_code, reason = "only the shell runner calls it"))]
     pub(crate) async fn delay_stop(self) {
-        let grace = match self.context.observe_stop() {
-            None | Some(StopCause::CutOff) => return,
-            Some(StopCause::Draining) => self.context.stop.grace.min(Duration::from(CUT_OFF_GRACE)),
-            Some(StopCause::Terminated(_) | StopCause::TimedOut) => self.context.stop.grace,
-        };
-        let limit = grace.mul_f64(ONCE_SHARE_OF_GRACE);
+        let request = self.context.stop.request();
+        // Without a lease, the result could not be stored.
+        let Some(request) = request.filter(|request| request.cause != StopCause::CutOff) else { return };
+        let limit = request.grace.mul_f64(ONCE_SHARE_OF_GRACE).saturating_sub(request.at.elapsed());
         pause_while(|| self.state.names.lock().running_once().is_some(), limit).await;
     }
 
@@ -82,23 +78,27 @@ impl Checkpoints<'_> {
         self.state.has_job_failed.load(SeqCst)
     }
 
-    pub(super) fn check_can_start(self) -> JobResult {
+    pub(super) fn check_can_start(self, purpose: Purpose) -> JobResult {
         self.check_job_has_not_failed()?;
-        if self.context.is_stopped() {
-            self.state.has_skipped_work.store(true, SeqCst);
-            return Err(JobError::Cancelled.into());
-        }
+        self.check_stop(purpose)?;
         if self.state.waits.lock().has_dropped_receive {
             return Err(self.reject_race());
         }
         Ok(())
     }
 
-    /// Rejects a cursor, an enclosing result or a wait that would leave unfinished work behind.
-    pub(super) fn check_is_complete(self) -> JobResult {
-        let enclosing = super::ENCLOSING_ONCE.try_with(String::clone).ok();
-        let is_incomplete = self.state.incomplete.lock().contains(&enclosing);
-        if is_incomplete { self.check_can_start() } else { Ok(()) }
+    /// Rejects progress after a stop request, which tells the job of it.
+    pub(super) fn check_stop(self, purpose: Purpose) -> JobResult {
+        if purpose == Purpose::Progress && self.context.stop.cause().is_some() {
+            self.context.stop.mark_observed();
+            return Err(JobError::Cancelled.into());
+        }
+        Ok(())
+    }
+
+    /// Rejects a success or a wait that could leave unfinished work behind.
+    pub(super) fn check_was_not_told(self) -> JobResult {
+        if self.context.stop.is_observed() { Err(JobError::Cancelled.into()) } else { Ok(()) }
     }
 
     /// Keeps the waits that the job has left open from parking the run.
@@ -137,9 +137,7 @@ impl Checkpoints<'_> {
 
     fn check_can_succeed(self) -> JobResult {
         self.state.check()?;
-        if self.state.has_skipped_work.load(SeqCst) {
-            return Err(JobError::Cancelled.into());
-        }
+        self.check_was_not_told()?;
         if self.state.waits.lock().has_receive_lost() {
             return Err(self.reject_race());
         }

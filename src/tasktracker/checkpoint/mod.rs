@@ -10,12 +10,14 @@ mod ending;
 mod in_memory;
 mod receive;
 mod receive_any;
+mod scope;
 mod state;
 #[cfg(test)]
 mod tests;
 mod wait_order;
 mod waits;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -34,13 +36,9 @@ pub use receive::{Receive, SignalTimeout};
 #[cfg(feature = "cli")]
 pub(super) use receive_any::name_of_signals;
 pub use receive_any::{ReceiveAny, Received};
+pub(super) use scope::{OnceScope, Purpose};
 pub(super) use state::CheckpointSlot;
 pub(super) use waits::OpenWait;
-
-tokio::task_local! {
-    /// The name of the `once` whose function is being polled.
-    static ENCLOSING_ONCE: String;
-}
 
 impl JobContext {
     /// Calls `work` and stores its result, unless an earlier execution of the run has stored one under this name.
@@ -51,7 +49,8 @@ impl JobContext {
     /// An error of `work` is returned unchanged and stores nothing. The run fails permanently if the name was already
     /// used, or the value does not fit its type or 64 KiB of JSON. After such an
     /// error, or if the execution is no longer current, it cannot succeed, even if the runner ignores the error. After
-    /// a stop request, `work` is not started and the error is [`JobError::Cancelled`].
+    /// a stop request, `work` is not started and the error is [`JobError::Cancelled`]. That is also the error if `work` may have
+    /// seen the stop, in which case its value is not stored.
     /// An error waits for the task's other running calls, for up to 80% of the grace period, because `try_join!` would
     /// drop them.
     pub async fn once<T, Working>(&self, name: &str, work: impl FnOnce() -> Working) -> JobResult<T>
@@ -59,38 +58,39 @@ impl JobContext {
         T: Serialize + DeserializeOwned,
         Working: Future<Output = JobResult<T>>,
     {
-        let call = async {
-            match self.checkpoints().begin_once(name).await? {
-                Once::Stored(value) => Ok(value),
-                Once::Running(running) => {
-                    let working = async { self.encode_checkpoint(name, &work().await?) };
-                    let value = ENCLOSING_ONCE.scope(name.into(), working).await?;
-                    running.store(value).await
-                }
-            }
-        };
-        let stored = self.checkpoints().among_siblings(Box::pin(call)).await?;
-        self.decode_checkpoint(name, &stored)
+        self.once_for(Purpose::inherited(), name, work).await
+    }
+
+    /// Like [`JobContext::once`], but also runs after a stop request, as do the `once` and `save` calls inside `work`. Use it
+    /// only for cleanup, such as releasing a reservation.
+    ///
+    /// # Errors
+    /// See [`JobContext::once`].
+    pub async fn cleanup_once<T, Working>(&self, name: &str, work: impl FnOnce() -> Working) -> JobResult<T>
+    where
+        T: Serialize + DeserializeOwned,
+        Working: Future<Output = JobResult<T>>,
+    {
+        self.once_for(Purpose::Cleanup, name, work).await
     }
 
     /// Replaces a cursor, and returns after the commit.
     ///
     /// # Errors
-    /// After a stop request, the cursor is stored and the error is [`JobError::Cancelled`], which ends a loop. That does not
-    /// apply inside a `once`, in an at-most-once run, or if the runner has already seen the stop, so that it can clean up.
-    /// Nor does it apply once the runner has used [`JobContext::is_cancelled`], [`JobContext::stop_cause`] or
-    /// [`JobContext::cancelled`], whatever the answer was.
-    /// For other errors, see [`JobContext::once`], but the name may be used repeatedly.
+    /// After a stop request, nothing is stored and the error is [`JobError::Cancelled`], because the work that the cursor
+    /// covers may have been interrupted. For other errors, see [`JobContext::once`], but the name may be used repeatedly.
     pub async fn save(&self, name: &str, value: impl Serialize) -> JobResult {
         let value = self.encode_checkpoint(name, &value)?;
-        self.checkpoints().save(name, value).await?;
-        let is_exempt = self.stop.is_handled()
-            || self.checkpoints().is_at_most_once()
-            || ENCLOSING_ONCE.try_with(|_| ()).is_ok();
-        if !is_exempt && self.is_stopped() {
-            return Err(JobError::Cancelled.into());
-        }
-        Ok(())
+        self.checkpoints().save(name, value, Purpose::inherited()).await
+    }
+
+    /// Like [`JobContext::save`], but also stores the cursor after a stop request. The value must cover only finished work.
+    ///
+    /// # Errors
+    /// See [`JobContext::save`].
+    pub async fn cleanup_save(&self, name: &str, value: impl Serialize) -> JobResult {
+        let value = self.encode_checkpoint(name, &value)?;
+        self.checkpoints().save(name, value, Purpose::Cleanup).await
     }
 
     /// Returns the value that the run last saved under this name, or `None` if there is none.
@@ -164,12 +164,37 @@ impl JobContext {
 
     /// Fails the run if the caller is the function of a `once`, whose output a later execution would not repeat.
     pub(super) fn check_outside_once(&self) -> JobResult {
-        let rejected = ENCLOSING_ONCE.try_with(|name| self.checkpoints().reject_output_in(name));
-        rejected.map_or(Ok(()), Err)
+        OnceScope::current_name().map_or(Ok(()), |name| Err(self.checkpoints().reject_output_in(&name)))
+    }
+
+    async fn once_for<T, Working>(
+        &self,
+        purpose: Purpose,
+        name: &str,
+        work: impl FnOnce() -> Working,
+    ) -> JobResult<T>
+    where
+        T: Serialize + DeserializeOwned,
+        Working: Future<Output = JobResult<T>>,
+    {
+        let call = async {
+            let running = match self.checkpoints().begin_once(name, purpose).await? {
+                Once::Stored(value) => return Ok(value),
+                Once::Running(running) => running,
+            };
+            let scope = OnceScope::new(name, purpose);
+            let working = async { self.encode_checkpoint(name, &work().await?) };
+            let value = Arc::clone(&scope).enter(working).await?;
+            if purpose == Purpose::Progress && (scope.is_interrupted() || self.stop.has_spread()) {
+                return Err(JobError::Cancelled.into());
+            }
+            running.store(value).await
+        };
+        let stored = self.checkpoints().among_siblings(Box::pin(call)).await?;
+        self.decode_checkpoint(name, &stored)
     }
 
     fn encode_checkpoint(&self, name: &str, value: &impl Serialize) -> JobResult<Bytes> {
-        self.checkpoints().check_is_complete()?;
         encode(value).map(Bytes::from).map_err(|error| {
             self.checkpoints()
                 .reject(format!("the value of checkpoint {name:?} cannot be written as JSON: {error}"))

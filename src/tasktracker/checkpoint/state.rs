@@ -34,10 +34,6 @@ pub(super) struct State {
     pub(super) waits: Mutex<WaitOrder>,
     pub(super) has_job_failed: AtomicBool,
     pub(super) has_job_ended: AtomicBool,
-    /// Whether a stop has kept work from starting.
-    pub(super) has_skipped_work: AtomicBool,
-    /// The `once` calls, or `None` for the job itself, in which a `once` has failed after a stop request.
-    pub(super) incomplete: Mutex<BTreeSet<Option<String>>>,
     halt: OnceLock<Halt>,
     sibling_locks: Mutex<BTreeMap<Siblings, Arc<RwLock<()>>>>,
 }
@@ -97,7 +93,7 @@ impl CheckpointSlot {
 impl State {
     /// Returns the lock that the calling `once` shares with its siblings.
     pub(super) fn sibling_lock(&self) -> Arc<RwLock<()>> {
-        let siblings = (task::try_id(), super::ENCLOSING_ONCE.try_with(String::clone).ok());
+        let siblings = (task::try_id(), super::OnceScope::current_name());
         let mut locks = self.sibling_locks.lock();
         locks.retain(|_, lock| Arc::strong_count(lock) > 1);
         Arc::clone(locks.entry(siblings).or_default())

@@ -159,7 +159,7 @@ async fn result_whose_write_was_dropped_is_stored_before_a_failure_is_reported()
 async fn hung_once_delays_a_stop_for_a_limited_time_unless_the_lease_is_lost() {
     async fn is_delayed(mut context: JobContext, case: Case) -> JobResult<bool> {
         context.stop = StopSignal::new(Duration::from_secs(1)).into();
-        let _running = context.checkpoints().begin_once("hung").await?;
+        let _running = context.checkpoints().begin_once("hung", Purpose::Progress).await?;
         context.stop.request_stop(if case.0 == "drain" { StopCause::Draining } else { StopCause::CutOff });
         let is_pending = context.checkpoints().delay_stop().now_or_never().is_none();
         context.checkpoints().delay_stop().await;
@@ -310,20 +310,23 @@ async fn invalid_list_of_signals_fails_the_run() {
 }
 
 #[tokio::test]
-async fn save_stores_and_then_reports_a_stop_unless_the_job_must_continue() {
+async fn save_after_a_stop_is_stored_only_as_cleanup() {
     async fn stopped(context: JobContext, case: Case) -> JobResult {
         let save = async {
-            if case.0 == "polled" {
-                assert!(!context.is_cancelled());
-            }
             context.stop.request_stop(StopCause::TimedOut);
             if case.0 == "seen" {
                 context.cancelled().await;
             }
-            context.save("row", 1).await
+            let _ignored = if case.0 == "cleanup" {
+                context.cleanup_save("row", 1).await
+            } else {
+                context.save("row", 1).await
+            };
+            Ok(())
         };
         match case.0.as_str() {
             "once" => context.once("batch", || save).await,
+            "cleanup once" => context.cleanup_once("batch", || save).await,
             "marked" => {
                 context.at_most_once().await?;
                 save.await
@@ -331,10 +334,76 @@ async fn save_stores_and_then_reports_a_stop_unless_the_job_must_continue() {
             _ => save.await,
         }
     }
-    for (case, error) in [("plain", "cancelled"), ("seen", ""), ("polled", ""), ("once", ""), ("marked", "")]
-    {
+    for case in ["plain", "seen", "once", "marked", "cleanup", "cleanup once"] {
+        let (run, is_cleanup) = (TestCheckpoints::new(), case.starts_with("cleanup"));
+        assert_eq!(
+            execute(stopped, case, &run).await.error,
+            if is_cleanup { "" } else { "cancelled" },
+            "{case}"
+        );
+        assert_eq!(run.value("row").is_some(), is_cleanup, "{case}");
+        assert_eq!(run.value("batch").is_some(), case == "cleanup once", "{case}");
+    }
+}
+
+#[tokio::test]
+async fn running_once_is_stored_unless_its_function_may_have_seen_the_stop() {
+    async fn charge(context: JobContext, case: Case) -> JobResult {
+        let work = async {
+            context.stop.request_stop(StopCause::Draining);
+            let (shared, look) = (context.clone(), async || Ok(context.is_cancelled()));
+            match case.0.as_str() {
+                "seen" => _ = look().await,
+                "task" => _ = tokio::spawn(async move { shared.is_cancelled() }).await,
+                "refused" => _ = context.once("inner", look).await,
+                "nested" => _ = context.cleanup_once("inner", look).await,
+                _ => {}
+            }
+            Ok(())
+        };
+        context.once("charge", || work).await
+    }
+    for case in ["unnoticed", "seen", "task", "refused", "nested"] {
         let run = TestCheckpoints::new();
-        assert_eq!(execute(stopped, case, &run).await.error, error, "{case}");
-        assert_eq!(run.value("row"), Some("1".into()), "{case}");
+        let is_success = execute(charge, case, &run).await.is_success();
+        assert_eq!([is_success, run.value("charge").is_some()], [case == "unnoticed"; 2], "{case}");
+    }
+}
+
+/// The loop tolerates bad rows and failed saves, and its commit fails if it notices the stop.
+#[tokio::test]
+async fn loop_that_is_stopped_at_any_point_skips_no_row() {
+    const ROWS: u32 = 4;
+    async fn import(context: JobContext, case: Case) -> JobResult {
+        let mut points = 0..;
+        let mut point = || {
+            if points.next() == case.0.parse::<u32>().ok() {
+                context.stop.request_stop(StopCause::Draining);
+            }
+        };
+        point();
+        for row in context.load("row").await?.unwrap_or(0)..ROWS {
+            point();
+            if !context.is_cancelled() {
+                context.biz_logger().info(row);
+            }
+            point();
+            let _ignored = context.save("row", row + 1).await;
+        }
+        point();
+        Ok(())
+    }
+    for point in 0..2 * ROWS + 2 {
+        let run = TestCheckpoints::new();
+        let mut outcome = execute(import, &point.to_string(), &run).await;
+        if !outcome.is_success() {
+            outcome.lines.extend(execute(import, "never", &run).await.lines);
+        }
+        outcome.lines.dedup();
+        assert_eq!(
+            outcome.lines,
+            Vec::from_iter((0..ROWS).map(|row| format!("INFO {row}"))),
+            "point {point}"
+        );
     }
 }

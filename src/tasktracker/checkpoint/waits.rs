@@ -11,7 +11,7 @@ use super::calls::{describe, in_background, request};
 use super::ending::{TICK, pause_while};
 use super::receive_any::signals_problem;
 use super::wait_order::{HEAD_START, WaitOrder};
-use super::{ENCLOSING_ONCE, SignalTimeout};
+use super::{OnceScope, Purpose, SignalTimeout};
 use crate::{JobContext, JobResult};
 
 const IDLE_WARNING: &str = "the run parks for its remaining waits; if they have lost a race, cancel them, or do the later work in `once`";
@@ -100,7 +100,7 @@ impl OpenWait {
 
     async fn finish_or_park(&self) -> JobResult<pb::Checkpoint> {
         let checkpoints = self.context.checkpoints();
-        ENCLOSING_ONCE.try_with(|once| self.reject(once)).map_or(Ok(()), Err)?;
+        OnceScope::current_name().map_or(Ok(()), |once| Err(self.reject(&once)))?;
         match self.operation {
             Operation::Snooze(_) => {}
             Operation::Receive(_) => {
@@ -122,10 +122,10 @@ impl OpenWait {
             }
             checkpoints.check_job_is_running()?;
             if self.is_preceded() {
-                checkpoints.check_can_start()?;
+                checkpoints.check_can_start(Purpose::Progress)?;
             }
             if !matches!(self.operation, Operation::Snooze(_)) {
-                checkpoints.check_is_complete()?;
+                checkpoints.check_was_not_told()?;
             }
             self.pause_for_once().await?;
             if !(has_turn && self.send_if_due().await?) {

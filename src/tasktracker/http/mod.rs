@@ -94,7 +94,7 @@ impl HttpRunner {
     async fn call(&self, context: JobContext, payload: Bytes) -> JobResult<Bytes> {
         let body = tokio::select! {
             body = self.post(&context, payload) => body?,
-            () = context.stopped() => return Err(JobError::Cancelled.into()),
+            () = context.cancelled() => return Err(JobError::Cancelled.into()),
         };
         match body {
             Body::Result(result) => Ok(result),

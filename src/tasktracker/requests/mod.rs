@@ -171,7 +171,7 @@ impl<'a> Call<'a> {
         let (context, started, timeout) = (self.context, self.started, self.timeout);
         async move {
             tokio::select! {
-                () = context.stopped() => format!("was aborted after {}", Millis::from(started.elapsed())),
+                () = context.cancelled() => format!("was aborted after {}", Millis::from(started.elapsed())),
                 () = tokio::time::sleep(timeout.unwrap_or_default()), if timeout.is_some() => {
                     let limit = Millis::from(timeout.unwrap_or_default());
                     format!("timed out after {limit}; give the job a `timeout` to allow more")

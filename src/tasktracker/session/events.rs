@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
-use raftsman_domain::{ExecutionId, Labels, Millis};
+use raftsman_domain::{ExecutionId, Labels, Millis, TrackerTraits};
 use raftsman_protocol::{Reason, pb};
 
 use super::samples::ProcessUsage;
@@ -22,6 +22,7 @@ pub(crate) struct TaskTrackerInfo {
     pub(crate) capacity: u32,
     /// The job kinds that it runs. Empty means all.
     pub(crate) kinds: Vec<String>,
+    pub(crate) traits: TrackerTraits,
     pub(crate) labels: Labels,
     pub(crate) host: String,
     pub(crate) pid: u32,
@@ -40,6 +41,8 @@ pub(crate) enum Event {
     StreamLost,
     /// An execution finished, with its last log lines.
     Ended(EndedExecution, Vec<pb::BizLogLine>),
+    /// The cluster has committed the at-most-once mark of an execution.
+    MarkConfirmed(ExecutionId),
     /// User code wrote log lines.
     Lines(ExecutionId, Vec<pb::BizLogLine>),
     /// User code reported its progress.
@@ -67,7 +70,12 @@ pub(crate) enum Effect {
     RenewLease(Box<pb::PollRequest>),
     /// Start an execution. The payload has been moved out of the push, so the runner is its only owner.
     Start(Arc<pb::JobPush>, Bytes),
-    Stop(ExecutionId, StopCause),
+    /// Ask an execution to stop. It will be killed after `grace`.
+    Stop {
+        execution: ExecutionId,
+        cause: StopCause,
+        grace: Millis,
+    },
     Kill(ExecutionId),
     /// Save a result in the FailStore.
     SaveResult((u64, Bytes)),

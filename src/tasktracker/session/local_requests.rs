@@ -43,7 +43,7 @@ impl Session {
         let matched: Vec<u64> =
             self.running.iter().filter(is_match).map(|(execution, _)| *execution).collect();
         for execution in &matched {
-            self.stop(*execution, StopCause::Terminated(reason.into()), plus(now, self.grace), effects);
+            self.stop(*execution, StopCause::Terminated(reason.into()), now, self.grace, effects);
         }
         matched.len()
     }

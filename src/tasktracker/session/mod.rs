@@ -5,6 +5,7 @@
 //! - A push is accepted only from the highest term seen.
 //! - An execution that is running, unacknowledged or recently finished is not started again.
 //! - A result is saved before its slot is freed, and kept until it is acknowledged.
+//! - A lost lease stops every execution that the cluster could give to another TaskTracker.
 //! - A new stream does not affect running executions; its hello lists them.
 //! - An execution that the TaskTracker interrupted for its own reasons is returned to the cluster instead of
 //!   failing.
@@ -39,7 +40,6 @@ use samples::Samples;
 
 pub(super) use events::{Effect, Event, TaskTrackerInfo};
 pub(super) use samples::ProcessUsage as MinuteStanding;
-pub(super) use stopping::CUT_OFF_GRACE;
 
 /// Defaults that apply until the cluster's welcome overrides them.
 const HEARTBEAT_DEFAULT: Millis = Millis::from_secs(1);
@@ -71,6 +71,8 @@ struct Running {
     /// When the run timeout expires or, once the execution was asked to stop, when it is killed.
     timer: Option<Millis>,
     stopping: Option<StopCause>,
+    /// Nobody else will run such an execution, so it outlives the lease.
+    is_at_most_once: bool,
 }
 
 #[derive(Debug)]
@@ -195,6 +197,11 @@ impl Session {
             }
             Event::StreamLost => self.phase = Phase::Detached,
             Event::Ended(ended, lines) => self.on_finished(ended, lines, now, effects),
+            Event::MarkConfirmed(execution) => {
+                if let Some(running) = self.running.get_mut(&execution.as_u64()) {
+                    running.is_at_most_once = true;
+                }
+            }
             Event::Lines(execution, lines) => self.add_lines(execution.as_u64(), lines, now),
             Event::Progress(received) => {
                 self.lines_due.get_or_insert(plus(now, LOG_BATCH_DELAY));
@@ -233,7 +240,9 @@ impl Session {
     pub(super) fn wake_at(&self) -> Option<Millis> {
         let timer = self.timers.first().map(|(at, _)| *at);
         let working = self.running.values().any(|running| running.stopping.is_none());
-        let cut_off = self.heartbeats.stop_working_at().filter(|_| working);
+        let needs_lease =
+            self.running.values().any(|running| running.stopping.is_none() && !running.is_at_most_once);
+        let cut_off = self.heartbeats.stop_working_at().filter(|_| needs_lease);
         let phase = match self.phase {
             Phase::Attached => Some(self.heartbeats.due_at()),
             Phase::Greeting { since } => Some(self.welcome_deadline(since)),
@@ -325,7 +334,9 @@ impl Session {
             pid: self.info.pid,
             labels: self.info.labels.clone(),
             process_number: self.info.process_number,
-            ..Default::default()
+            excludes_commands: self.info.traits.excludes_commands,
+            fixed_identity: self.info.traits.fixed_identity,
+            continues_at_most_once: self.info.traits.continues_at_most_once,
         })));
     }
 
@@ -341,7 +352,7 @@ impl Session {
             }
             FromCluster::Terminate(order) => {
                 let grace = order.grace.and_then(|grace| read_duration(grace).ok()).unwrap_or(self.grace);
-                self.stop(order.execution, StopCause::Terminated(order.reason), plus(now, grace), effects);
+                self.stop(order.execution, StopCause::Terminated(order.reason), now, grace, effects);
             }
             FromCluster::Ask(ask) => {
                 effects.push(Effect::Send(ToCluster::AskAnswer(self.execution_states(ask))))
@@ -443,7 +454,13 @@ impl Session {
             self.timers.extend(timer.map(|at| (at, execution)));
             let payload = std::mem::take(&mut job.payload);
             let push = Arc::new(job);
-            let running = Running { push: Arc::clone(&push), since: now, timer, stopping: None };
+            let running = Running {
+                push: Arc::clone(&push),
+                since: now,
+                timer,
+                stopping: None,
+                is_at_most_once: push.at_most_once(),
+            };
             self.running.insert(execution, running);
             self.highest_started = self.highest_started.max(execution);
             effects.push(Effect::Start(push, payload));

@@ -51,6 +51,9 @@ impl Session {
             identity: self.info.identity.clone(),
             start_number: self.info.start_number,
             kinds: self.info.kinds.clone(),
+            excludes_commands: self.info.traits.excludes_commands,
+            fixed_identity: self.info.traits.fixed_identity,
+            continues_at_most_once: self.info.traits.continues_at_most_once,
             heartbeat_only: true,
             session_id: self.session_id.clone(),
             ..pb::PollRequest::default()

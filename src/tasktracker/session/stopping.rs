@@ -5,12 +5,12 @@ use raftsman_protocol::pb;
 
 use super::events::Effect;
 use super::heartbeat::plus;
-use super::{Draining, Session};
+use super::{Draining, Running, Session};
 use crate::StopCause;
 
 /// The grace period after a partition. It is short because the execution must end before the cluster runs the
 /// job elsewhere.
-pub(crate) const CUT_OFF_GRACE: Millis = Millis::from_secs(1);
+const CUT_OFF_GRACE: Millis = Millis::from_secs(1);
 
 impl Session {
     /// Asks an execution to stop and schedules its kill. A second request has no effect.
@@ -18,7 +18,8 @@ impl Session {
         &mut self,
         execution: u64,
         cause: StopCause,
-        kill_at: Millis,
+        now: Millis,
+        grace: Millis,
         effects: &mut Vec<Effect>,
     ) {
         let Some(running) = self.running.get_mut(&execution).filter(|running| running.stopping.is_none())
@@ -26,10 +27,11 @@ impl Session {
             return;
         };
         running.stopping = Some(cause.clone());
+        let kill_at = plus(now, grace);
         let old = running.timer.replace(kill_at);
         self.clear_timer(old, execution);
         self.timers.insert((kill_at, execution));
-        effects.push(Effect::Stop(ExecutionId::from_u64(execution), cause));
+        effects.push(Effect::Stop { execution: ExecutionId::from_u64(execution), cause, grace });
     }
 
     pub(super) fn clear_timer(&mut self, timer: Option<Millis>, execution: u64) {
@@ -38,9 +40,17 @@ impl Session {
         }
     }
 
-    pub(super) fn stop_all(&mut self, cause: &StopCause, kill_at: Millis, effects: &mut Vec<Effect>) {
-        let running: Vec<u64> = self.running.keys().copied().collect();
-        running.into_iter().for_each(|execution| self.stop(execution, cause.clone(), kill_at, effects));
+    fn stop_all(&mut self, cause: &StopCause, now: Millis, effects: &mut Vec<Effect>) {
+        let is_spared = |running: &Running| running.is_at_most_once && *cause == StopCause::CutOff;
+        let stopped: Vec<u64> = self
+            .running
+            .iter()
+            .filter(|(_, running)| !is_spared(running))
+            .map(|(execution, _)| *execution)
+            .collect();
+        for execution in stopped {
+            self.stop(execution, cause.clone(), now, self.grace.min(CUT_OFF_GRACE), effects);
+        }
     }
 
     pub(super) fn fire_timers(&mut self, now: Millis, effects: &mut Vec<Effect>) {
@@ -51,7 +61,7 @@ impl Session {
             if running.stopping.is_some() {
                 effects.push(Effect::Kill(ExecutionId::from_u64(execution)));
             } else {
-                self.stop(execution, StopCause::TimedOut, plus(now, self.grace), effects);
+                self.stop(execution, StopCause::TimedOut, now, self.grace, effects);
             }
         }
     }
@@ -60,11 +70,12 @@ impl Session {
         if self.heartbeats.stop_working_at().is_some_and(|at| at <= now) {
             if !std::mem::replace(&mut self.cut_off, true) {
                 raftsman_log::warn!(
-                    "no leader has acknowledged a heartbeat for {} (scheduler.stop_working_after); stopping all running jobs",
+                    "no leader has acknowledged a heartbeat for {} (scheduler.stop_working_after); stopping all running jobs \
+                     that are not at most once",
                     self.heartbeats.stop_working_after
                 );
             }
-            self.stop_all(&StopCause::CutOff, plus(now, self.grace.min(CUT_OFF_GRACE)), effects);
+            self.stop_all(&StopCause::CutOff, now, effects);
         }
     }
 
@@ -104,7 +115,7 @@ impl Session {
 
     pub(super) fn stop_after_drain_timeout(&mut self, now: Millis, effects: &mut Vec<Effect>) {
         if self.draining.as_ref().is_some_and(|draining| draining.until <= now) {
-            self.stop_all(&StopCause::Draining, plus(now, self.grace.min(CUT_OFF_GRACE)), effects);
+            self.stop_all(&StopCause::Draining, now, effects);
         }
     }
 }

@@ -9,6 +9,8 @@ use super::*;
 struct Scenario {
     session: Session,
     now: u64,
+    /// Most scenarios acknowledge few heartbeats, so renewals would fill their transcripts.
+    shows_renewals: bool,
 }
 
 fn e(n: u64) -> u64 {
@@ -28,25 +30,29 @@ impl Scenario {
             process_number: 8,
             capacity,
             kinds: vec!["k".into()],
+            traits: Default::default(),
             labels: Default::default(),
             host: "h".into(),
             pid: 1,
         };
         let result = |n: &u64| pb::ExecutionResult { execution: e(*n), action: 1, ..Default::default() };
         let recovered = Recovered { results: unacknowledged.iter().map(result).collect(), lines: Vec::new() };
-        Scenario { session: Session::new(info, recovered), now: 0 }
+        Scenario { session: Session::new(info, recovered), now: 0, shows_renewals: false }
     }
 
     fn on(&mut self, event: Event) -> String {
         let mut effects = Vec::new();
         self.session.on(event, Millis::new(self.now), &mut effects);
         self.session.flush(Millis::new(self.now), &mut effects);
-        effects
-            .iter()
-            .filter(|effect| !matches!(effect, Effect::Send(ToCluster::Heartbeat(_))))
-            .map(describe)
-            .collect::<Vec<_>>()
-            .join("; ")
+        effects.iter().filter(|effect| self.shows(effect)).map(describe).collect::<Vec<_>>().join("; ")
+    }
+
+    fn shows(&self, effect: &Effect) -> bool {
+        match effect {
+            Effect::Send(ToCluster::Heartbeat(_)) => false,
+            Effect::RenewLease(_) => self.shows_renewals,
+            _ => true,
+        }
     }
 
     fn receive(&mut self, message: FromCluster) -> String {
@@ -60,12 +66,10 @@ impl Scenario {
             self.now = self.now.max(wake);
             let mut effects = Vec::new();
             self.session.flush(Millis::new(self.now), &mut effects);
-            let is_not_heartbeat =
-                |effect: &&Effect| !matches!(effect, Effect::Send(ToCluster::Heartbeat(_)));
             output.extend(
                 effects
                     .iter()
-                    .filter(is_not_heartbeat)
+                    .filter(|effect| self.shows(effect))
                     .map(|effect| format!("{}: {}", self.now, describe(effect))),
             );
         }
@@ -168,7 +172,7 @@ fn describe(effect: &Effect) -> String {
         Effect::Send(ToCluster::Progress(progress)) => format!("progress of {}", progress.executions.len()),
         Effect::Send(ToCluster::Heartbeat(beat)) => format!("heartbeat {}", beat.sequence),
         Effect::Start(job, _) => format!("begin {}", job.execution >> 20),
-        Effect::Stop(execution, cause) => format!("stop {} ({cause})", execution.as_u64() >> 20),
+        Effect::Stop { execution, cause, .. } => format!("stop {} ({cause})", execution.as_u64() >> 20),
         Effect::Kill(execution) => format!("kill {}", execution.as_u64() >> 20),
         Effect::SaveResult((number, _)) => format!("keep {}", short(&[*number])),
         Effect::SaveLines((number, _)) => format!("keep lines {}", short(&[*number & !(1 << 63)])),
@@ -342,6 +346,30 @@ fn heartbeat_timeout_stops_work_and_returns_interrupted_executions() {
     assert_eq!(scenario.finish(6, Action::ExecuteException), "returned [6] INTERRUPTED; pull 0");
     acknowledge_heartbeats(&mut scenario);
     assert_eq!(scenario.push(7, 1), "begin 7", "heartbeats are acknowledged again");
+}
+
+#[test]
+fn lost_lease_spares_at_most_once_executions_but_a_drain_does_not() {
+    let mut scenario = Scenario::attached(3);
+    let at_most_once = Some(true);
+    scenario.push_job(pb::JobPush {
+        execution: e(4),
+        term: 1,
+        kind: "k".into(),
+        at_most_once,
+        ..Default::default()
+    });
+    scenario.push(5, 1);
+    scenario.push(6, 1);
+    scenario.on(Event::MarkConfirmed(ExecutionId::from_u64(e(5))));
+    scenario.on(Event::StreamLost);
+    let expected = "7000: stop 6 (stopped: the tasktracker was cut off from the cluster); 8000: kill 6";
+    assert_eq!(scenario.advance_to(60_000), expected);
+    scenario.finish(6, Action::ExecuteException);
+    assert_eq!(scenario.reattach(2), "hello session \"1.0\" running [4,5] owed []; pull 0");
+    assert_eq!(scenario.finish(4, Action::ExecuteSuccess), "keep 4; completed [4 SUCCESS] free 0");
+    let drained = scenario.on(Event::Drain { timeout: Millis::ZERO });
+    assert_eq!(drained, "stop 5 (stopped: the tasktracker is draining); leave");
 }
 
 #[test]
@@ -657,7 +685,7 @@ fn backlog_is_sent_in_smaller_parts_while_streams_end_before_an_acknowledgement(
 
 #[test]
 fn late_acknowledgements_lead_to_renewals_that_extend_the_lease() {
-    let mut scenario = Scenario::new(2);
+    let mut scenario = Scenario { shows_renewals: true, ..Scenario::new(2) };
     scenario.on(Event::Opened);
     let welcome = pb::Welcome { session_id: "1.0".into(), term: 1, ..Default::default() };
     assert_eq!(scenario.receive(FromCluster::Welcome(welcome)), "pull 2");

@@ -71,7 +71,7 @@ pub(super) async fn write_inputs(path: &str, context: &JobContext) -> JobResult<
     let downloaded = tokio::select! {
         biased;
         downloaded = list.downloaded.get_or_try_init(|| download(&original, inputs)) => downloaded,
-        () = context.stopped() => return Err(JobError::Cancelled.into()),
+        () = context.cancelled() => return Err(JobError::Cancelled.into()),
     };
     downloaded.inspect_err(|_| cache.remove(&list))?;
     let (lender, destination) = (Arc::clone(&list), path.to_owned());

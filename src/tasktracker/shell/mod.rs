@@ -1,12 +1,13 @@
-//! The shell runner, which runs a command with `/bin/sh -c` for each job. The payload is either the command's
-//! stdin or the script itself, and the job's metadata is in the environment.
+//! The shell runner, which runs a command for each job. The payload is either the command's
+//! stdin or the script itself (see `strict`), and the job's metadata is in the environment.
 //!
 //! Each output line becomes a business log line, and stdout is the result. A stopped run ends only after all
 //! its processes have exited, including those that left its process group (see `spawn`). The built-in
 //! agent uses supervisors to ensure this even if the agent is killed (see `supervisor`).
 //!
 //! A run that is not stopped ends with its main process. Its background processes are named in the job log
-//! and keep running by default. Those in the main process group are killed if they keep the output open.
+//! and keep running by default. Those in the main process group are killed if they keep the output open. A run never
+//! succeeds if the TaskTracker has signalled any of its processes.
 
 #[cfg(target_os = "linux")]
 mod channel;
@@ -20,6 +21,7 @@ mod process_tree;
 mod run;
 mod script;
 mod spawn;
+mod strict;
 #[cfg(target_os = "linux")]
 mod supervisor;
 #[cfg(target_os = "linux")]
@@ -33,17 +35,18 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use raftsman_domain::shell_command::{EXIT_IS_FAILURE_PARAM, names_shell};
+use raftsman_domain::shell_command::EXIT_IS_FAILURE_PARAM;
 
 use super::environment::{ambiguous_variables, check_params, environment};
 use super::workflow::parse_json_steps;
 use super::{JobContext, JobError, JobResult, RawRun, RawRunner, StepParser};
 use checkpoints::CheckpointServer;
 use marker::RunMarker;
-use output::{CapturedOutput, OutputReader, Streams, last_error};
+use output::{CapturedOutput, OutputReader, Streams, describe_exit};
 use run::CommandRun;
 use script::Program;
 use spawn::{LaunchOptions, Processes};
+use strict::StrictShell;
 #[cfg(target_os = "linux")]
 use supervisor_pool::SupervisorPool;
 use workflow_files::WorkflowFiles;
@@ -64,8 +67,6 @@ const GRACE_DEFAULT: Duration = Duration::from_secs(5);
 /// The maximum time between SIGTERM and SIGKILL after the TaskTracker has died. It is short because the
 /// cluster will soon run the job elsewhere.
 const ORPHAN_GRACE_MAX: Duration = Duration::from_secs(1);
-/// The wait status of a shell whose command was ended by SIGTERM, which is the exit code 143.
-const TERMINATED_STATUS: i32 = 143 << 8;
 
 /// Maps exit codes to outcomes. A code that is in none of the lists is `EXECUTE_EXCEPTION`.
 #[derive(Clone, Debug)]
@@ -91,14 +92,14 @@ pub enum Background {
     /// They keep running. This is the default.
     #[default]
     Stay,
-    /// They are stopped before the run ends, with SIGTERM and then SIGKILL.
+    /// They are stopped before the run ends, with SIGTERM and then SIGKILL, and the run fails.
     Stop,
 }
 
 #[derive(Clone, Debug)]
 enum Script {
     Command(String),
-    Payload,
+    Payload(StrictShell),
 }
 
 /// A runner that executes a shell command or script for each job.
@@ -122,10 +123,11 @@ impl ShellRunner {
         ShellRunner::with_script(Script::Command(command.into()))
     }
 
-    /// Creates a runner that executes the payload as a script, with the interpreter from its `#!` line or
-    /// `/bin/sh`. Anyone who can submit jobs to the node group can then run arbitrary code on this host.
+    /// Creates a runner that executes the payload as a script, with the interpreter from its `#!` line, or else with
+    /// `bash -eo pipefail`, or `sh -e` if there is no bash. Register it for the kind `sh`. Anyone who can submit jobs to the node
+    /// group can then run arbitrary code on this host.
     pub fn script_from_payload() -> ShellRunner {
-        ShellRunner::with_script(Script::Payload)
+        ShellRunner::with_script(Script::Payload(StrictShell::find()))
     }
 
     fn with_script(script: Script) -> ShellRunner {
@@ -197,7 +199,7 @@ impl ShellRunner {
     async fn run(&self, context: JobContext, payload: Bytes) -> JobResult<Bytes> {
         let script = match &self.script {
             Script::Command(command) => command.as_bytes(),
-            Script::Payload => &payload[..],
+            Script::Payload(_) => &payload[..],
         };
         let mut environment = environment(&context);
         if self.unsets_ambiguous_params {
@@ -208,7 +210,7 @@ impl ShellRunner {
         }
         let (program, input) = match &self.script {
             Script::Command(command) => (Program::command(command), payload.clone()),
-            Script::Payload => (Program::payload(&payload)?, Bytes::new()),
+            Script::Payload(strict) => (Program::payload(&payload, strict)?, Bytes::new()),
         };
         let cannot_run = match &program.script {
             Some(_) => format!("cannot run the script's interpreter {}", program.program),
@@ -229,12 +231,12 @@ impl ShellRunner {
             may_stay: self.background == Background::Stay,
         };
         let started = Processes::start(plan, self.supervisors.as_ref()).await;
-        let mut run = CommandRun::new(started.with_context(|| cannot_run.clone())?, context.clone(), script);
+        let mut run = CommandRun::new(started.with_context(|| cannot_run.clone())?, context.clone());
         let (mut output, logger) = (CapturedOutput::empty(), context.biz_logger());
         let processes = {
             let following = std::pin::pin!(streams.capture(&input, &logger, &mut output));
             let mut reader = OutputReader::new(following);
-            // Requests are also served during the grace period, so that a signal handler can save a cursor.
+            // Requests are also served during the grace period, so that a signal handler can clean up.
             tokio::select! {
                 biased;
                 ended = run.wait(&mut reader, self.grace, self.background) => ended.context(cannot_run)?,
@@ -245,18 +247,21 @@ impl ShellRunner {
             }
         };
         // Releasing the processes removes the directory, so the files are opened first.
-        let (mut status, written) = (processes.status(), workflow_files.finish());
+        let (status, written) = (processes.status(), workflow_files.finish());
         processes.release();
-        if run.stopped_background_work() && status.is_some_and(|status| status.success()) {
-            status = Some(ExitStatus::from_raw(TERMINATED_STATUS));
-        }
         let result = self.outcome(status, &context, output)?;
-        // Other scripts succeed in this case, and released jobs may rely on that.
-        if run.killed_output_holders() && names_shell(script) {
-            anyhow::bail!(
-                "the command ended before its background processes, which were killed; `wait` for them, or redirect their \
-                 output to leave them running"
-            );
+        // A wait that has lost a race is no work.
+        if run.killed_background().iter().any(|process| !checkpoints.has_open_call(process.pid)) {
+            anyhow::bail!(match self.background {
+                Background::Stay => {
+                    "the command ended before its background processes, which were killed; `wait` for them, or redirect \
+                     their output to leave them running"
+                }
+                Background::Stop => {
+                    "the command ended before its background processes, which were killed; `wait` for them, or end them \
+                     in the command"
+                }
+            });
         }
         if let Some(written) = written? {
             Box::pin(written.send(&context, self.step_parser)).await?;
@@ -270,39 +275,47 @@ impl ShellRunner {
         context: &JobContext,
         output: CapturedOutput,
     ) -> JobResult<Bytes> {
-        let Some(code) = status.and_then(|status| status.code()) else {
-            let message = match status {
-                Some(status) => format!("killed by signal {}", status.signal().unwrap_or_default()),
-                None => "the job's supervisor process was killed, so the job's processes were stopped".into(),
-            };
-            let stopped = context
-                .is_stopped()
-                .then(|| anyhow::Error::from(JobError::Cancelled).context(message.clone()));
-            return Err(stopped.unwrap_or_else(|| anyhow::anyhow!(message)));
-        };
-        let text = || {
-            let stderr = output.stderr.into_bytes();
-            let last = last_error(&String::from_utf8_lossy(&stderr), context.params());
-            if last.is_empty() { format!("exit code {code}") } else { format!("exit code {code}: {last}") }
+        // A script that has received the signal of a stop may have done any part of its work, whatever its exit code is.
+        let is_stopped = context.stop.is_observed();
+        let stderr = output.stderr;
+        let describe =
+            |code| describe_exit(code, &String::from_utf8_lossy(&stderr.into_bytes()), context.params());
+        let code = match status.and_then(|status| status.code()) {
+            Some(code) if !is_stopped => code,
+            code => {
+                let message = match (code, status) {
+                    (Some(code), _) => describe(code),
+                    (None, Some(status)) => {
+                        format!("killed by signal {}", status.signal().unwrap_or_default())
+                    }
+                    (None, None) => {
+                        "the job's supervisor process was killed, so the job's processes were stopped".into()
+                    }
+                };
+                return Err(if is_stopped {
+                    anyhow::Error::from(JobError::Cancelled).context(message)
+                } else {
+                    anyhow::anyhow!(message)
+                });
+            }
         };
         if self.exit_codes.success.contains(&code) {
             Ok(output.stdout.into_bytes().into())
         } else if self.exit_codes.later.contains(&code) {
-            Err(JobError::later(text()))
+            Err(JobError::later(describe(code)))
         } else if self.exit_codes.failed.contains(&code) || is_known_failure(code, context) {
-            Err(JobError::fail(text()))
+            Err(JobError::fail(describe(code)))
         } else {
-            Err(anyhow::anyhow!(text()))
+            Err(anyhow::anyhow!(describe(code)))
         }
     }
 }
 
-/// Whether the job counts this exit code as an ordinary failure. A script that was asked to stop may have done any part of its work.
+/// Whether the job counts this exit code as an ordinary failure.
 fn is_known_failure(code: i32, context: &JobContext) -> bool {
     (1..=127).contains(&code)
         && context.push.at_most_once()
         && context.params().get(EXIT_IS_FAILURE_PARAM).is_some_and(|value| value == "true")
-        && !context.is_stopped()
 }
 
 impl RawRunner for ShellRunner {
@@ -549,37 +562,32 @@ mod tests {
     }
 
     #[tokio::test]
-    #[cfg(target_os = "linux")]
-    async fn stop_fails_a_line_that_waits_only_for_its_background_work() {
-        use raftsman_domain::shell_command::{quoted, until_output_ends};
+    async fn exit_code_does_not_count_after_the_signal_of_a_stop() {
+        for code in [0, 75] {
+            let script =
+                format!("trap 'exit {code}' TERM; echo begun; while :; do sleep 0.01 || :; done 2>/dev/null");
+            let (error, _) = stopped(&script, Duration::from_secs(60)).await;
+            assert_eq!(error, format!("exit code {code}: cancelled"));
+        }
+    }
 
-        // The work announces itself once the foreground command and the subshell that ran it are gone.
-        let work = "(while kill -0 $PPID 2>/dev/null; do sleep 0.01; done; echo begun >&2; sleep 1000)";
-        let handles_stop = "trap 'exit 0' TERM; echo begun; while :; do sleep 0.01; done";
-        for (line, expected) in [
-            (format!("{work} &"), Some("exit code 143")),
-            (format!("{work} > /dev/null &"), Some("exit code 143")),
-            (format!("{work} & exit 3"), Some("exit code 3")),
-            ("echo begun; sleep 1000".to_owned(), Some("exit code 143")),
-            (handles_stop.to_owned(), None),
-            (format!("(sleep 1000 &); {handles_stop}"), None),
+    #[tokio::test]
+    async fn killed_pipe_is_summarised_by_its_signal() {
+        for (script, expected) in [
+            ("sh -c 'kill -9 $$' | cat", "exit code 137 (SIGKILL)"),
+            ("echo copying >&2\ntrue | sh -c 'kill -9 $$' | cat\ntrue", "exit code 137 (SIGKILL): copying"),
+            (
+                "yes | head -n 1",
+                "exit code 141 (SIGPIPE, because a later command of a pipe, such as head or grep -q, stopped reading)",
+            ),
         ] {
-            let script = until_output_ends(&format!("exec /bin/sh -c {}", quoted(&line)));
-            let (context, journal, stop) = context();
-            let running =
-                tokio::spawn(
-                    async move { ShellRunner::script_from_payload().run(context, script.into()).await },
-                );
-            journal.written().await;
-            stop.request_stop(StopCause::TimedOut);
-            let error = running.await.expect("no panic").err().map(|error| error.to_string());
-            assert_eq!(error.as_deref().and_then(|error| error.split(':').next()), expected, "{line}");
+            assert_eq!(run(ShellRunner::script_from_payload(), script).await.1, expected);
         }
     }
 
     #[tokio::test]
     #[cfg(target_os = "linux")]
-    async fn command_with_a_shell_fails_if_its_background_work_is_killed() {
+    async fn command_fails_if_its_background_work_is_killed() {
         use raftsman_domain::shell_command::{Shell, ShellCommand, compile_script};
 
         for (command, expected) in [
@@ -589,15 +597,12 @@ mod tests {
             ("sleep 2 > /dev/null 2>&1 &", Action::ExecuteSuccess),
         ] {
             let source = ShellCommand { command: command.into(), ..ShellCommand::default() };
-            let script = compile_script(&source, Some(Shell::Bash)).unwrap();
-            assert_eq!(run(ShellRunner::script_from_payload(), &script).await.0, expected, "{command}");
+            for shell in [None, Some(Shell::Bash)] {
+                let script = compile_script(&source, shell).unwrap();
+                assert_eq!(run(ShellRunner::script_from_payload(), &script).await.0, expected, "{command}");
+            }
+            assert_eq!(run(ShellRunner::command(command), "").await.0, expected, "{command}");
         }
-    }
-
-    #[tokio::test]
-    async fn background_process_does_not_delay_the_job() {
-        let ended = run(ShellRunner::script_from_payload(), "sleep 1000 & echo done").await;
-        assert_eq!(ended, (Action::ExecuteSuccess, "done\n".into()));
     }
 
     #[tokio::test]
@@ -619,16 +624,21 @@ mod tests {
         let runner = ShellRunner::script_from_payload().background(Background::Stop);
         let alive = LivenessLock::new();
         let script = format!("{}; sleep 1008 >/dev/null 2>&1 & {finish}", alive.lock());
-        assert_eq!(runner.run(context, script.into()).await.expect("it succeeds"), "done\n");
+        let error = runner.run(context, script.into()).await.unwrap_err();
+        assert!(error.to_string().contains("background processes, which were killed"), "{error}");
         assert!(alive.is_released());
         let logged = Journal::fetch(&journal).lines.remove(0).1;
         assert!(
             logged.iter().any(|line| line.text.starts_with("stopped in the background: sleep 1008")),
             "{logged:?}"
         );
-        let logged = lines(&format!("sleep 1009 & {finish}")).await;
-        assert!(logged.iter().any(|line| {
-            line.starts_with("killed background processes that kept the output open: sleep 1009")
+        let (context, journal, _) = context_with(&[]);
+        ShellRunner::script_from_payload()
+            .run(context, format!("sleep 1009 & {finish}").into())
+            .await
+            .unwrap_err();
+        assert!(Journal::fetch(&journal).lines.remove(0).1.iter().any(|line| {
+            line.text.starts_with("killed background processes that kept the output open: sleep 1009")
         }));
     }
 }

@@ -106,11 +106,53 @@ impl<'a, F: Future<Output = ()>> OutputReader<'a, F> {
     }
 }
 
+/// Describes a failure by its exit code and the line of stderr that explains it.
+pub(super) fn describe_exit(code: i32, stderr: &str, params: &BTreeMap<String, String>) -> String {
+    let (start, stderr) = match signal_of(code) {
+        Some(signal) => (format!("exit code {code} ({signal})"), before_job_report(stderr)),
+        None => (format!("exit code {code}"), stderr),
+    };
+    let last = last_error(stderr, params);
+    if last.is_empty() { start } else { format!("{start}: {last}") }
+}
+
+/// A shell reports a killed command as 128 plus the number of the signal. These numbers are the same on all systems.
+fn signal_of(code: i32) -> Option<&'static str> {
+    Some(match code - 128 {
+        2 => "SIGINT",
+        3 => "SIGQUIT",
+        4 => "SIGILL",
+        6 => "SIGABRT",
+        8 => "SIGFPE",
+        9 => "SIGKILL",
+        11 => "SIGSEGV",
+        13 => "SIGPIPE, because a later command of a pipe, such as head or grep -q, stopped reading",
+        14 => "SIGALRM",
+        15 => "SIGTERM",
+        _ => return None,
+    })
+}
+
+/// Removes bash's list of the commands of a killed pipe, which begins like `bash: line 1: 4711 Killed   dump`. Its last line is
+/// usually about a command that has succeeded, and the text of a command can hold a password.
+fn before_job_report(stderr: &str) -> &str {
+    let begins_report = |line: &str| {
+        let mut parts = line.split(": ").skip(1).skip_while(|part| part.starts_with("line "));
+        let Some((pid, state)) = parts.next().and_then(|part| part.trim_start().split_once(' ')) else {
+            return false;
+        };
+        pid.parse::<u32>().is_ok() && state.starts_with(char::is_uppercase) && state.contains("  ")
+    };
+    let starts = stderr.rmatch_indices('\n').map(|(at, _)| at + 1).chain([0]);
+    let mut reports = starts.filter(|at| stderr[*at..].lines().next().is_some_and(begins_report));
+    &stderr[..reports.next().unwrap_or(stderr.len())]
+}
+
 /// Returns the line of stderr that explains a failure, without colours or the earlier states of a progress meter.
 ///
 /// The cluster can mask a secret param only if it gets the whole value, so a carriage return inside a param's value hides none
 /// of it.
-pub(super) fn last_error(stderr: &str, params: &BTreeMap<String, String>) -> String {
+fn last_error(stderr: &str, params: &BTreeMap<String, String>) -> String {
     let shown = script_error_line(stderr);
     let whole = script_error_line(&stderr.replace('\r', ""));
     let Some(hidden) = whole.strip_suffix(shown.as_str()).filter(|hidden| !hidden.is_empty()) else {

@@ -100,22 +100,6 @@ pub(super) fn descendants(all: &[Process], roots: &BTreeSet<i32>) -> BTreeSet<i3
     }
 }
 
-/// Returns the orphans among the processes of a script that ends with
-/// [`until_output_ends`](raftsman_domain::shell_command::until_output_ends), or none while its foreground command runs.
-///
-/// Such a script forks three branches: one for the command, and two that copy its outputs and cannot end before it. The command
-/// has therefore ended if the tree below `main` has at most two leaves.
-pub(super) fn awaited_background_work(mut running: Vec<Process>, main: i32) -> Vec<Process> {
-    const OUTPUT_READERS: usize = 2;
-    let below = descendants(&running, &[main].into());
-    let parents: BTreeSet<i32> = running.iter().map(|process| process.parent).collect();
-    if below.difference(&parents).count() > OUTPUT_READERS {
-        return Vec::new();
-    }
-    running.retain(|process| process.pid != main && !below.contains(&process.pid));
-    running
-}
-
 /// Signals whole process groups, so that processes that are being forked at this moment get the signal too.
 pub(super) fn signal(processes: &[Process], signal: Signal) {
     let own = getpgrp().as_raw_nonzero().get();

@@ -3,7 +3,6 @@
 use std::io;
 use std::time::Duration;
 
-use raftsman_domain::shell_command::waits_for_output;
 use tokio::runtime::Handle;
 
 use super::Background;
@@ -24,34 +23,18 @@ pub(super) struct CommandRun {
     processes: Option<Processes>,
     context: JobContext,
     logger: BizLogger,
-    /// Whether the script waits for its background processes, and then exits with the code of its foreground command.
-    waits_for_output: bool,
-    /// Whether a stop has signalled the background processes for which alone such a script was waiting.
-    stopped_background_work: bool,
-    /// Whether background processes were killed because they kept the output open after the command had ended.
-    killed_output_holders: bool,
+    /// The background processes that were killed after the command had ended.
+    killed_background: Vec<Process>,
 }
 
 impl CommandRun {
-    pub(super) fn new(processes: Processes, context: JobContext, script: &[u8]) -> CommandRun {
+    pub(super) fn new(processes: Processes, context: JobContext) -> CommandRun {
         let logger = context.biz_logger();
-        CommandRun {
-            processes: Some(processes),
-            context,
-            logger,
-            waits_for_output: waits_for_output(script),
-            stopped_background_work: false,
-            killed_output_holders: false,
-        }
+        CommandRun { processes: Some(processes), context, logger, killed_background: Vec::new() }
     }
 
-    /// Whether the script's exit code hides that its work was stopped.
-    pub(super) fn stopped_background_work(&self) -> bool {
-        self.stopped_background_work
-    }
-
-    pub(super) fn killed_output_holders(&self) -> bool {
-        self.killed_output_holders
+    pub(super) fn killed_background(&self) -> &[Process] {
+        &self.killed_background
     }
 
     /// Waits for the run to end and returns its processes, which the caller must release.
@@ -65,10 +48,16 @@ impl CommandRun {
         background: Background,
     ) -> io::Result<Processes> {
         let processes = self.processes.as_mut().expect("the run has not ended");
+        let stop_is_due = async {
+            self.context.stop.requested().await;
+            self.context.checkpoints().delay_stop().await;
+            self.context.stop.mark_seen();
+        };
         let ended = async {
             tokio::select! {
+                biased;
                 ended = processes.wait_for_main() => ended,
-                () = self.context.stopped() => Ok(None),
+                () = stop_is_due => Ok(None),
             }
         };
         let stuck = if let Some(status) = output.during(ended).await? {
@@ -79,19 +68,24 @@ impl CommandRun {
                 output.during(self.context.checkpoints().settle()).await;
             }
             if !output.closes_within(OUTPUT_CLOSE_TIMEOUT).await {
-                self.killed_output_holders = kill_output_holders(processes, &self.logger).await;
+                self.killed_background = kill_output_holders(processes, &self.logger).await;
             }
-            handle_background(processes, &self.logger, grace, background).await
-        } else {
-            output.during(self.context.checkpoints().delay_stop()).await;
-            if self.waits_for_output {
-                let work = output.during(processes.awaited_background_work()).await;
-                if !work.is_empty() {
+            let remaining = background_processes(processes).await;
+            match background {
+                _ if remaining.is_empty() => Vec::new(),
+                Background::Stay => {
                     self.logger
-                        .warn(format_args!("stopped in the background: {}", describe_processes(&work)));
-                    self.stopped_background_work = true;
+                        .info(format_args!("left in the background: {}", describe_processes(&remaining)));
+                    Vec::new()
+                }
+                Background::Stop => {
+                    self.logger
+                        .warn(format_args!("stopped in the background: {}", describe_processes(&remaining)));
+                    self.killed_background.extend(remaining);
+                    processes.stop(grace).await
                 }
             }
+        } else {
             output.during(processes.stop(grace)).await
         };
         Ok(self.end(&stuck, output).await)
@@ -121,8 +115,8 @@ impl CommandRun {
     }
 }
 
-/// Kills the main process group if it keeps the output open, because that output would not be read. Returns whether it did.
-async fn kill_output_holders(processes: &mut Processes, logger: &BizLogger) -> bool {
+/// Kills the main process group if it keeps the output open, because that output would not be read. Returns the killed processes.
+async fn kill_output_holders(processes: &mut Processes, logger: &BizLogger) -> Vec<Process> {
     let group = processes.group().map(|group| group.as_raw_nonzero().get());
     let mut holders = processes.remaining().await;
     holders.retain(|process| Some(process.group) == group);
@@ -133,34 +127,15 @@ async fn kill_output_holders(processes: &mut Processes, logger: &BizLogger) -> b
             describe_processes(&holders)
         ));
     }
-    !holders.is_empty()
+    holders
 }
 
-/// Leaves or stops the background processes, according to `background`. Returns those that cannot be killed.
-async fn handle_background(
-    processes: &mut Processes,
-    logger: &BizLogger,
-    grace: Duration,
-    background: Background,
-) -> Vec<Process> {
+async fn background_processes(processes: &mut Processes) -> Vec<Process> {
     if processes.remaining().await.is_empty() {
         return Vec::new();
     }
     tokio::time::sleep(BACKGROUND_SETTLE_TIME).await;
-    let remaining = processes.remaining().await;
-    if remaining.is_empty() {
-        return Vec::new();
-    }
-    match background {
-        Background::Stay => {
-            logger.info(format_args!("left in the background: {}", describe_processes(&remaining)));
-            Vec::new()
-        }
-        Background::Stop => {
-            logger.info(format_args!("stopped in the background: {}", describe_processes(&remaining)));
-            processes.stop(grace).await
-        }
-    }
+    processes.remaining().await
 }
 
 impl Drop for CommandRun {

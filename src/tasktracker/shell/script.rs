@@ -1,4 +1,4 @@
-//! Turns a script payload into a program to run, using the interpreter in its `#!` line or `/bin/sh` if it
+//! Turns a script payload into a program to run, using the interpreter in its `#!` line or a strict shell if it
 //! has none.
 //!
 //! Scripts from Windows may have a byte order mark, UTF-16 encoding or CR LF line endings. Unix interpreters
@@ -6,9 +6,10 @@
 
 use std::borrow::Cow;
 
+use super::strict::StrictShell;
 use crate::{JobError, JobResult};
 
-/// The maximum length of a script for `/bin/sh -c`. Linux limits an argument to 128 KiB.
+/// The maximum length of a script that is passed with `-c`. Linux limits an argument to 128 KiB.
 const ARGUMENT_BYTES_MAX: usize = 120_000;
 const SHELL: &str = "/bin/sh";
 
@@ -27,21 +28,26 @@ impl Program {
     }
 
     /// # Errors
-    /// Fails if the payload is not text or is too long for `/bin/sh -c`.
-    pub(super) fn payload(payload: &[u8]) -> JobResult<Program> {
+    /// Fails if the payload is not text or is too long for an argument.
+    pub(super) fn payload(payload: &[u8], strict: &StrictShell) -> JobResult<Program> {
         let script = unix_lines(&decoded(payload)?).into_owned();
         match interpreter(&script) {
             Some((program, argument)) if program != SHELL || argument.is_some() => {
                 Ok(Program { program, arguments: argument.into_iter().collect(), script: Some(script) })
             }
             Some(_) | None if script.len() > ARGUMENT_BYTES_MAX => Err(JobError::fail(format!(
-                "the script has {} bytes, but /bin/sh -c accepts at most {ARGUMENT_BYTES_MAX}; shorten it, \
+                "the script has {} bytes, but a shell accepts at most {ARGUMENT_BYTES_MAX}; shorten it, \
                  or start it with a line such as #!/bin/bash",
                 script.len()
             ))),
-            Some(_) | None => {
+            Some(_) => {
                 let script = String::from_utf8(script).map_err(|_| not_text_error())?;
-                Ok(Program::command(&script))
+                Ok(Program::command(&strict.adapt_compiled(&script).unwrap_or(script)))
+            }
+            None => {
+                let script = String::from_utf8(script).map_err(|_| not_text_error())?;
+                let arguments = strict.arguments(&script).into_iter().map(String::from).collect();
+                Ok(Program { program: strict.program().into(), arguments, script: None })
             }
         }
     }
@@ -93,7 +99,8 @@ mod tests {
     use super::*;
 
     fn parse(payload: impl AsRef<[u8]>) -> (String, Vec<String>, Option<String>) {
-        let Program { program, arguments, script } = Program::payload(payload.as_ref()).expect("it can run");
+        let Program { program, arguments, script } =
+            Program::payload(payload.as_ref(), &StrictShell::Sh).expect("it can run");
         (program, arguments, script.map(|script| String::from_utf8(script).unwrap()))
     }
 
@@ -107,10 +114,10 @@ mod tests {
         assert_eq!(parse(script), ("/usr/bin/env".into(), vec!["python3".into()], Some(script.into())));
         assert_eq!(parse("#! /bin/bash -e -u \n").1, ["-e -u"]);
         assert_eq!(parse("#!/bin/bash").0, "/bin/bash");
-        let shell = |script: &str| ("/bin/sh".into(), vec!["-c".into(), script.into()], None);
-        for script in ["echo 1", "", "#!\necho 1", "# !/bin/bash\n", "#!/bin/sh\necho 1"] {
-            assert_eq!(parse(script), shell(script));
+        for script in ["echo 1", "", "#!\necho 1", "# !/bin/bash\n"] {
+            assert_eq!(parse(script).1, ["-e", "-c", "--", script, "sh"]);
         }
+        assert_eq!(parse("#!/bin/sh\necho 1").1, ["-c", "#!/bin/sh\necho 1"]);
         assert_eq!(parse("#!/bin/sh -e\nfalse").1, ["-e"]);
     }
 
@@ -123,7 +130,7 @@ mod tests {
         assert_eq!(parse(format!("\u{feff}{windows}")), expected);
         assert_eq!(parse(utf16(&windows)), expected);
         let own = "printf 'GET / HTTP/1.1\r\n'\necho\n";
-        assert_eq!(parse(own).1[1], own, "a script that prints CR LF is unchanged");
+        assert_eq!(parse(own).1[3], own, "a script that prints CR LF is unchanged");
     }
 
     #[test]
@@ -131,9 +138,12 @@ mod tests {
         for invalid in
             [&b"echo \0"[..], b"echo \xb6\xa9", b"\xff\xfe\x00\xd8", &[b'#'; ARGUMENT_BYTES_MAX + 1]]
         {
-            assert!(Program::payload(invalid).is_err(), "{:?}", &invalid[..4]);
+            assert!(Program::payload(invalid, &StrictShell::Sh).is_err(), "{:?}", &invalid[..4]);
         }
         let gbk = b"#!/usr/bin/python3\n# coding: gbk\nprint('\xb6\xa9')";
-        assert_eq!(Program::payload(gbk).expect("it can run").script.as_deref(), Some(&gbk[..]));
+        assert_eq!(
+            Program::payload(gbk, &StrictShell::Sh).expect("it can run").script.as_deref(),
+            Some(&gbk[..])
+        );
     }
 }

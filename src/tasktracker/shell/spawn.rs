@@ -18,7 +18,7 @@ use super::SupervisorPool;
 #[cfg(target_os = "linux")]
 use super::channel::{RunSpec, SupervisorChannel, SupervisorReport, SupervisorRequest};
 use super::marker::RunMarker;
-use super::process_tree::{Process, ProcessTree, awaited_background_work};
+use super::process_tree::{Process, ProcessTree};
 use super::script::Program;
 
 /// The parameters for starting a run.
@@ -150,12 +150,6 @@ impl Processes {
         }
         let group_exists = self.group().is_some_and(|group| test_kill_process_group(group).is_ok());
         if self.all_exited || !group_exists { Vec::new() } else { self.tree.scan().await }
-    }
-
-    /// Returns the background processes of a script that waits for its output, provided that its foreground command has ended.
-    pub(super) async fn awaited_background_work(&mut self) -> Vec<Process> {
-        let Some(main) = self.group() else { return Vec::new() };
-        awaited_background_work(self.tree.scan().await, main.as_raw_nonzero().get())
     }
 
     /// Sends SIGTERM to all processes of the run, waits for them to exit, and sends SIGKILL after the grace

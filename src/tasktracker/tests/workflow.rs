@@ -122,6 +122,7 @@ async fn mark_is_retried_until_the_cluster_itself_confirms_or_rejects_it() {
         node.calls.lock().unwrap().writes = [echo(0), response].into();
         let job = pb::JobPush {
             execution,
+            run_id: format!("{execution}.0/0"),
             term: 1,
             kind: "produce".into(),
             payload: "0".into(),

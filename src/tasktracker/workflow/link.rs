@@ -12,6 +12,7 @@ use pb::task_tracker_service_client::TaskTrackerServiceClient;
 use raftsman_connection::{
     Backoff, ClusterConnection, ClusterView, GrpcChannel, LogThrottle, MESSAGE_BYTES_MAX, Target,
 };
+use raftsman_domain::ExecutionId;
 use raftsman_protocol::{Reason, RpcError, pb};
 use tonic::{Response, Status};
 
@@ -30,6 +31,8 @@ const STORE_GRACE: Duration = Duration::from_secs(1);
 pub(crate) struct WorkflowLink {
     pub(crate) identity: String,
     pub(crate) is_draining: AtomicBool,
+    /// The executions whose at-most-once mark is committed, until the event loop has told the session.
+    pub(crate) confirmed_marks: Mutex<Vec<ExecutionId>>,
     destination: Destination,
     #[cfg(feature = "cli")]
     pub(crate) input_cache: Arc<crate::shell::InputCache>,
@@ -81,6 +84,7 @@ impl WorkflowLink {
         Arc::new(WorkflowLink {
             identity: identity.into(),
             is_draining: AtomicBool::new(false),
+            confirmed_marks: Mutex::default(),
             destination,
             #[cfg(feature = "cli")]
             input_cache: Arc::default(),

@@ -18,7 +18,7 @@ use crate::{JobContext, JobResult};
 pub(crate) struct OutputSlot(OnceLock<Box<Mutex<Output>>>);
 
 impl OutputSlot {
-    pub(super) fn is_used(&self) -> bool {
+    pub(crate) fn is_used(&self) -> bool {
         self.0.get().is_some()
     }
 

@@ -19,7 +19,8 @@ fn scripts_resume_and_never_continue_after_parking_or_a_failed_call() {
     race_has_the_same_winner_in_every_execution(&cluster);
     first_of_several_signals_is_received(&cluster);
     failed_call_stops_the_script(&cluster);
-    marked_script_saves_during_the_grace_period(&cluster);
+    only_cleanup_is_stored_after_a_stop(&cluster);
+    once_that_exits_0_on_the_signal_is_not_stored(&cluster);
     cursor_can_be_spelled_like_the_help_flag(&cluster);
     assert_eq!(cluster.run_line("checkpoint at-most-once").0, 2, "this is not a shell job");
 }
@@ -119,7 +120,7 @@ raftsman checkpoint receive next'"#
 fn first_of_several_signals_is_received(cluster: &DevCluster) {
     let script = r#"
 decision=$(raftsman checkpoint receive-any yes no)
-unread=$(raftsman checkpoint rec yes)
+unread=$(raftsman checkpoint receive yes)
 late=$(raftsman checkpoint receive-any yes no --name late --timeout 1ms --default expired)
 echo "$decision, $unread, $late"
 "#;
@@ -163,14 +164,39 @@ fn cursor_can_be_spelled_like_the_help_flag(cluster: &DevCluster) {
     assert_eq!(job.trace(), "-h--help");
 }
 
-fn marked_script_saves_during_the_grace_period(cluster: &DevCluster) {
-    let script = "trap 'raftsman checkpoint save row -5; raftsman checkpoint load row; exit 1' TERM
-        raftsman checkpoint at-most-once; (echo marked; exec sleep 600) & wait";
-    let job = Job::submit(cluster, script);
-    wait::until("the mark", || job.trace() == "marked\n");
-    cluster.ok(&format!("job terminate {}", job.id));
-    job.finished();
-    assert_eq!(job.trace(), "marked\n-5");
+fn only_cleanup_is_stored_after_a_stop(cluster: &DevCluster) {
+    for progress in ["save row 9", "once ship -- echo shipped"] {
+        let script = format!(
+            "trap 'raftsman checkpoint save --cleanup row -5; raftsman checkpoint load row
+            raftsman checkpoint once release --cleanup -- raftsman checkpoint save inside 1
+            raftsman checkpoint {progress}; echo continued' TERM
+            (echo begun; exec sleep 600) & wait"
+        );
+        let job = Job::submit(cluster, &script);
+        wait::until("the script", || job.trace() == "begun\n");
+        cluster.ok(&format!("job terminate {}", job.id));
+        job.finished();
+        assert_eq!(job.trace(), "begun\n-5");
+        for (name, value) in [("row", "-5"), ("inside", "1")] {
+            assert_eq!(cluster.succeed(&["job", "checkpoints", &job.id, name, "--raw"]), value);
+        }
+    }
+}
+
+fn once_that_exits_0_on_the_signal_is_not_stored(cluster: &DevCluster) {
+    let trace = NamedTempFile::new().unwrap();
+    let work = r#"trap "exit 0" TERM; (echo begun >> "$TRACE"; exec sleep 600) & wait"#;
+    let script =
+        format!(r#"trap : TERM; raftsman checkpoint once export -- sh -c '{work}'; echo $? >> "$TRACE""#);
+    let mut command = cluster.command(&words("tasktracker run -g export --runner shell --drain-timeout 1ms"));
+    let mut worker =
+        Process::spawn("export", command.args(["--command", &script]).env("TRACE", trace.path()));
+    let job = cluster.ok("job submit export -g export -o id");
+    wait::until("the command", || fs::read_to_string(trace.path()).unwrap() == "begun\n");
+    worker.signal(Signal::TERM);
+    worker.wait();
+    assert_eq!(cluster.run_line(&format!("job checkpoints {job} export")).0, 3);
+    assert_ne!(cluster.json(&format!("job get {job}"))["run"]["state"], "SUCCEEDED");
 }
 
 /// A script whose executions all append their output to one file.
@@ -184,7 +210,7 @@ impl<'a> Job<'a> {
     fn submit(cluster: &'a DevCluster, script: &str) -> Job<'a> {
         let trace = NamedTempFile::new().expect("a temporary file");
         let param = format!("trace={}", trace.path().display());
-        let script = format!("exec >> \"$RAFTSMAN_PARAM_TRACE\"\n{script}");
+        let script = format!("#!/bin/sh\nexec >> \"$RAFTSMAN_PARAM_TRACE\"\n{script}");
         let id =
             cluster.succeed(&["job", "submit", "sh", "-o", "id", "--param", &param, "--payload", &script]);
         Job { cluster, id: id.trim().into(), trace }

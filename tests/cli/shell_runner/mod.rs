@@ -3,6 +3,7 @@
 mod checkpoints;
 mod cluster;
 mod job_files;
+mod outcomes;
 mod process_cleanup;
 mod process_watcher;
 mod workflows;

@@ -33,7 +33,7 @@ class ShellHost:
         os.mkfifo(self._resume_path)
         self._resume = os.open(self._resume_path, os.O_RDWR)
         self._process = Process(log, raftsman, "tasktracker", "run", "-g", self.group, "--identity", self.group, "--runner", "shell",
-                                "--command", 'eval "$(cat)"', "--concurrency", str(SLOTS), "--drain-timeout", "1ms",
+                                "--kind", "sh", "--command", 'eval "$(cat)"', "--concurrency", str(SLOTS), "--drain-timeout", "1ms",
                                 env={**os.environ, **environment}, cwd=log.parent)
 
     def job(self, task_id: str, calls: list[Json]) -> Json:

@@ -63,7 +63,7 @@ const OTHER_WORK: [&str; 5] = ["kind", "file", "payload", "payload_file", "HttpF
 ///
 /// Examples:
 ///   raftsman job submit echo --payload '{"hi":1}' --wait
-///   raftsman job submit --name usage --shell bash --command 'df -h | sort' --wait
+///   raftsman job submit --name usage --command 'df -h | sort' --wait
 ///   raftsman job submit order.ship -g trade --payload-file order.json --retries 5 --backoff 1s..1h
 ///   raftsman job submit report --cron '0 0 2 * * ?' --tz Asia/Shanghai --misfire skip
 ///   raftsman job submit --http http://127.0.0.1:8080/run --json '{"all":true}' --every 1h
@@ -87,7 +87,7 @@ pub(in crate::job) struct Submit {
     /// Run this shell command instead of a KIND, like `command` in a job file
     #[arg(long, value_name = "COMMAND", conflicts_with_all = OTHER_WORK)]
     pub(super) command: Option<String>,
-    /// Run --command with bash (-e and pipefail) or sh (-e), so that it stops at the first failure
+    /// Run --command with bash (-e and pipefail) or sh (-e). Default: bash if the worker has it
     #[arg(long, value_name = "SHELL", value_parser = shell, requires = "command", conflicts_with_all = OTHER_WORK)]
     pub(super) shell: Option<Shell>,
     /// Read the job from this YAML or JSON file

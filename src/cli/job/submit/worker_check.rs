@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::future::{Either, ready, select};
 use raftsman_client::{ClientError, JobClient};
 use raftsman_domain::http_request::HTTP_KIND;
+use raftsman_domain::shell_command::SHELL_KIND;
 use raftsman_protocol::pb;
 
 use crate::common::connect::nodes;
@@ -83,7 +84,8 @@ impl WorkerCheck {
 
 fn warning(group: &str, kind: &str, labels: &Labels, online: &[pb::Node]) -> Option<String> {
     let accepts = |node: &&pb::Node| {
-        (node.kinds.is_empty() && kind != HTTP_KIND) || node.kinds.iter().any(|own| own == kind)
+        let is_excluded = kind == HTTP_KIND || (kind == SHELL_KIND && node.excludes_commands);
+        (node.kinds.is_empty() && !is_excluded) || node.kinds.iter().any(|own| own == kind)
     };
     let offers = |node: &&pb::Node| labels.iter().all(|(key, value)| node.labels.get(key) == Some(value));
     let eligible: Vec<&pb::Node> = online.iter().filter(accepts).filter(offers).collect();
@@ -108,6 +110,8 @@ fn warning(group: &str, kind: &str, labels: &Labels, online: &[pb::Node]) -> Opt
     let accepted: BTreeSet<&str> = usable.flat_map(|node| &node.kinds).map(String::as_str).collect();
     let detail = if kind == HTTP_KIND {
         "; start one with --allow-url, as `raftsman job explain` shows for the job".to_owned()
+    } else if kind == SHELL_KIND && online.iter().any(|node| node.excludes_commands) {
+        "; a TaskTracker without --kind runs no commands, so start one with --script-from-payload".to_owned()
     } else if accepted.is_empty() {
         "; see `raftsman help tasktracker`".to_owned()
     } else {
@@ -144,6 +148,15 @@ mod tests {
         assert_eq!(warning("ci", "build", &Labels::new(), &node(false)), None);
         assert!(warning("ci", "build", &Labels::new(), &node(true)).unwrap().contains("are drained"));
         assert!(warning("ci", HTTP_KIND, &Labels::new(), &node(false)).unwrap().contains("--allow-url"));
+    }
+
+    #[test]
+    fn tasktracker_that_excludes_commands_accepts_only_the_other_kinds() {
+        let online = [pb::Node { excludes_commands: true, ..Default::default() }];
+        assert_eq!(warning("ci", "build", &Labels::new(), &online), None);
+        assert!(
+            warning("ci", SHELL_KIND, &Labels::new(), &online).unwrap().contains("--script-from-payload")
+        );
     }
 
     #[test]

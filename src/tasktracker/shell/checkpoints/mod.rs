@@ -39,10 +39,14 @@ pub enum Request {
     /// If the response is `None`, the caller runs its command and then sends a [`OnceEnd`].
     Once {
         name: String,
+        #[serde(default)]
+        cleanup: bool,
     },
     Save {
         name: String,
         value: Bytes,
+        #[serde(default)]
+        cleanup: bool,
     },
     Load {
         name: String,
@@ -99,7 +103,7 @@ impl Request {
     }
 }
 
-/// How the command of a `once` ended. The response is the stored value, or `None` after a failure.
+/// How the command of a `once` ended. The response is the stored value, or `None` if the command has failed or a stop has interrupted it.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum OnceEnd {
     Succeeded { stdout: Bytes },

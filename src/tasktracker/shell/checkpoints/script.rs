@@ -26,6 +26,8 @@ pub struct Script {
 impl Script {
     /// The environment variable in which the command of a `once` has the name of that checkpoint.
     pub const ONCE_VARIABLE: &str = "RAFTSMAN_ONCE";
+    /// The environment variable that marks the calls inside the command of a cleanup `once` as cleanup too.
+    pub const CLEANUP_VARIABLE: &str = "RAFTSMAN_CLEANUP";
 
     /// Returns `None` if this process is not part of a shell job.
     pub fn current() -> Option<Script> {

@@ -1,11 +1,13 @@
 //! The TaskTracker's end of the socket, which passes a script's requests to its job context.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use parking_lot::Mutex;
 use raftsman_domain::Timestamp;
 use raftsman_protocol::pb::write_checkpoint_request::Operation;
 use raftsman_protocol::{duration, pb, timestamp};
@@ -13,7 +15,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 
 use super::{Connection, OnceEnd, Request, socket_path};
-use crate::checkpoint::{Once, OpenWait};
+use crate::checkpoint::{Once, OpenWait, Purpose};
 use crate::{JobContext, JobResult, SignalTimeout};
 
 /// The most concurrent commands of one script. Each takes a file descriptor, and further ones wait in the backlog.
@@ -23,9 +25,13 @@ const WAIT_DELAY: Duration = Duration::from_millis(250);
 const CALLER_LOST: &str =
     "`raftsman checkpoint` was killed or sent an unknown request, so the script was stopped";
 
-/// The listener is `None` if the temporary directory is unusable, which affects only scripts that use checkpoints.
 #[derive(Debug)]
-pub(crate) struct CheckpointServer(Option<UnixListener>);
+pub(crate) struct CheckpointServer {
+    /// `None` if the temporary directory is unusable, which affects only scripts that use checkpoints.
+    listener: Option<UnixListener>,
+    /// The processes whose calls have not ended.
+    callers: Mutex<BTreeSet<i32>>,
+}
 
 /// The reason why a script must be killed.
 #[derive(Debug)]
@@ -42,19 +48,24 @@ struct WaitCancelled;
 
 impl CheckpointServer {
     pub(crate) fn listen(directory: &str) -> CheckpointServer {
-        CheckpointServer(socket_path(directory).and_then(|(path, _directory)| UnixListener::bind(path)).ok())
+        let listener = socket_path(directory).and_then(|(path, _directory)| UnixListener::bind(path)).ok();
+        CheckpointServer { listener, callers: Mutex::default() }
+    }
+
+    pub(crate) fn has_open_call(&self, pid: i32) -> bool {
+        self.callers.lock().contains(&pid)
     }
 
     /// Serves requests until the script must not continue. Its running `once` commands may finish first.
     ///
     /// Also returns the other open calls, whose commands report a lost TaskTracker if they outlive this value.
     pub(crate) async fn serve(&self, context: &JobContext) -> (Halted, impl Sized) {
-        let Some(listener) = &self.0 else { return std::future::pending().await };
+        let Some(listener) = &self.listener else { return std::future::pending().await };
         let mut calls = FuturesUnordered::new();
         loop {
             tokio::select! {
                 accepted = listener.accept(), if calls.len() < CONNECTIONS_MAX => match accepted {
-                    Ok((stream, _)) => calls.push(Box::pin(serve_connection(stream, context))),
+                    Ok((stream, _)) => calls.push(Box::pin(self.serve_caller(stream, context))),
                     Err(error) => return (cannot_accept(&error), calls),
                 },
                 Some(served) = calls.next() => if let Some(halted) = served {
@@ -62,6 +73,14 @@ impl CheckpointServer {
                 },
             }
         }
+    }
+
+    async fn serve_caller(&self, stream: UnixStream, context: &JobContext) -> Option<Halted> {
+        let pid = stream.peer_cred().ok().and_then(|peer| peer.pid());
+        self.callers.lock().extend(pid);
+        let halted = serve_connection(stream, context).await;
+        self.callers.lock().retain(|caller| Some(*caller) != pid);
+        halted
     }
 }
 
@@ -93,9 +112,12 @@ async fn serve_connection(stream: UnixStream, context: &JobContext) -> Option<Ha
 
 async fn perform(caller: &mut Connection, context: &JobContext) -> JobResult<Option<Bytes>> {
     let checkpoints = context.checkpoints();
+    let purpose = |cleanup| if cleanup { Purpose::Cleanup } else { Purpose::Progress };
     Ok(match caller.receive().await.context(CALLER_LOST)? {
-        Request::Once { name } => once(caller, context, &name).await?,
-        Request::Save { name, value } => checkpoints.save(&name, value).await.map(|()| None)?,
+        Request::Once { name, cleanup } => once(caller, context, &name, purpose(cleanup)).await?,
+        Request::Save { name, value, cleanup } => {
+            checkpoints.save(&name, value, purpose(cleanup)).await.map(|()| None)?
+        }
         Request::Load { name } => checkpoints.load(&name).await?,
         Request::Wait { name, time } => {
             let open = OpenWait::new(context, &name, Operation::Wait(duration(time.into())));
@@ -122,7 +144,7 @@ async fn perform(caller: &mut Connection, context: &JobContext) -> JobResult<Opt
             }
         }
         Request::MayCancel { name } => {
-            (checkpoints.is_preceded(&name) && !context.is_stopped()).then(Bytes::new)
+            (checkpoints.is_preceded(&name) && context.stop.cause().is_none()).then(Bytes::new)
         }
         Request::Snooze { delay } => context.snooze(delay).await?,
         Request::AtMostOnce => context.at_most_once().await.map(|()| None)?,
@@ -155,14 +177,22 @@ async fn wait(
     }
 }
 
-async fn once(caller: &mut Connection, context: &JobContext, name: &str) -> JobResult<Option<Bytes>> {
+async fn once(
+    caller: &mut Connection,
+    context: &JobContext,
+    name: &str,
+    purpose: Purpose,
+) -> JobResult<Option<Bytes>> {
+    let was_signalled = context.stop.has_spread();
     let checkpoints = context.checkpoints();
-    let running = match checkpoints.begin_once(name).await? {
+    let running = match checkpoints.begin_once(name, purpose).await? {
         Once::Stored(value) => return Ok(Some(value)),
         Once::Running(running) => running,
     };
     caller.send(&None::<Bytes>).await.context(CALLER_LOST)?;
     match caller.receive().await.context(CALLER_LOST)? {
+        // The signal of a stop has reached the command, so its exit code does not count.
+        OnceEnd::Succeeded { .. } if context.stop.has_spread() && !was_signalled => Ok(None),
         OnceEnd::Succeeded { stdout } => running.store(stdout).await.map(Some),
         OnceEnd::Failed => Ok(None),
         OnceEnd::TooMuchOutput { bytes } => checkpoints.check_size(name, bytes).map(|()| None),
