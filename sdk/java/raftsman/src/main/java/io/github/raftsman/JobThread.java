@@ -1,12 +1,17 @@
 package io.github.raftsman;
 
 import java.util.Arrays;
+import java.util.List;
 
 /**
  * A thread that knows whether its job may have noticed the interrupt of a stop request. The flag alone cannot tell,
  * because a loop may test it without clearing it, and a handler of InterruptedException usually sets it again.
  */
 final class JobThread extends Thread {
+    /** The JDK clears the flag while it loads a class, and then sets it again. The job sees none of that. */
+    private static final List<String> CLASS_READERS =
+            Arrays.asList("sun.misc.Resource", "jdk.internal.loader.Resource");
+
     private volatile boolean hasExposedInterrupt;
 
     JobThread(Runnable task, String name) {
@@ -30,7 +35,10 @@ final class JobThread extends Thread {
 
     @Override
     public void interrupt() {
-        hasExposedInterrupt = true;
+        StackTraceElement[] stack = new Throwable().getStackTrace();
+        if (stack.length < 2 || !CLASS_READERS.contains(stack[1].getClassName())) {
+            hasExposedInterrupt = true;
+        }
         super.interrupt();
     }
 
