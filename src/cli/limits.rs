@@ -3,7 +3,7 @@
 use raftsman_client::JobClient;
 use raftsman_domain::Millis;
 use raftsman_protocol::size::parse_size;
-use raftsman_protocol::{display_limit_meaning, is_limit_name, limit_display_name, pb};
+use raftsman_protocol::{display_limit_meaning, limit_display_name, pb};
 
 use super::GlobalOptions;
 use super::common::connect::{cluster, new_idempotency};
@@ -105,19 +105,19 @@ fn parse(change: &str, limits: &[pb::Limit]) -> Result<pb::LimitChange, String> 
     let (name, value) = change
         .split_once('=')
         .ok_or_else(|| format!("expected NAME=VALUE, such as finished_retention=3d, but got {change:?}"))?;
-    let limit = limits.iter().find(|limit| is_limit_name(name, &limit.name));
-    let unit = limit.map_or(pb::LimitUnit::Unspecified, pb::Limit::unit);
+    let limit = limits.iter().find(|limit| limit_display_name(&limit.name) == name).ok_or_else(|| {
+        let names = Vec::from_iter(limits.iter().map(|limit| limit_display_name(&limit.name)));
+        format!("{name:?} is not a limit; the limits are {}", names.join(", "))
+    })?;
     let count = || value.parse().map_err(|_| format!("{name} must be a whole number, but got {value:?}"));
-    let value = match unit {
+    let value = match limit.unit() {
         pb::LimitUnit::Milliseconds => value.parse::<Millis>().map(Millis::get)?,
         pb::LimitUnit::Bytes => {
             bytes(value).ok_or_else(|| format!("expected a size such as 512KiB, but got {value:?}"))?
         }
-        pb::LimitUnit::Count => count()?,
-        // The cluster rejects the unknown name and lists the valid ones.
-        pb::LimitUnit::Unspecified => 0,
+        pb::LimitUnit::Count | pb::LimitUnit::Unspecified => count()?,
     };
-    Ok(pb::LimitChange { name: limit.map_or(name, |limit| limit.name.as_str()).into(), value })
+    Ok(pb::LimitChange { name: limit.name.clone(), value })
 }
 
 /// A number without a unit is in bytes.
@@ -130,15 +130,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retention_limit_is_shown_by_its_new_name_and_sent_by_its_old_one() {
+    fn retention_limit_has_another_name_in_the_protocol() {
         let unit = pb::LimitUnit::Milliseconds.into();
         let limits = [pb::Limit { name: "finished_kept".into(), unit, ..pb::Limit::default() }];
-        for change in ["finished_retention=1s", "finished_kept=1s"] {
-            assert_eq!(
-                parse(change, &limits),
-                Ok(pb::LimitChange { name: "finished_kept".into(), value: 1000 })
-            );
-        }
+        assert_eq!(
+            parse("finished_retention=1s", &limits),
+            Ok(pb::LimitChange { name: "finished_kept".into(), value: 1000 })
+        );
+        assert!(parse("finished_kept=1000", &limits).is_err());
         let shown = row(&limits[0]);
         assert_eq!((shown.id.as_str(), shown.cells[0].as_str()), ("finished_kept", "finished_retention"));
         assert_eq!(shown.cells[3], "how long a finished run is retained");

@@ -197,6 +197,8 @@ impl Dispatcher {
 
 #[cfg(test)]
 mod tests {
+    use raftsman_domain::Kind;
+
     use super::*;
 
     fn dispatcher(capacity: u32) -> (Dispatcher, Instant, SessionId, NodeGroup) {

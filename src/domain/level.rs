@@ -61,8 +61,6 @@ pub const BACKUPS: u32 = 12;
 pub const COMPOSITION: u32 = 13;
 /// `Command::ChangeScheduleSet` may be in the log.
 pub const SCHEDULE_SETS: u32 = 14;
-/// A token may have several roles.
-pub const TOKEN_ROLES: u32 = SCHEDULE_SETS;
 /// The log may name the alarm rules about work that needs a person, and the fields that came with them may be set.
 pub const HEALTH: u32 = 15;
 /// Checkpoints, waits, signals, at-most-once runs and fixed delays may be in the log and the tables.

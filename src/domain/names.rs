@@ -154,9 +154,6 @@ macro_rules! raised_limit {
     ($name:ident, $chars_max:expr) => {
         #[doc(hidden)]
         impl $name {
-            /// The maximum length below the feature level of long ids.
-            pub const SHORT_CHARS_MAX: usize = $chars_max;
-
             /// The feature level that the length needs; 0 if every release accepts it.
             #[inline]
             pub fn level(&self) -> u32 {

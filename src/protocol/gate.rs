@@ -14,26 +14,6 @@ use super::convert::read_enum;
 use super::job::Violations;
 use super::{duration, pb, timestamp};
 
-/// How errors name the fields that need feature level 10.
-#[doc(hidden)]
-pub const GATE_FIELDS: &str = "gates, debounce, calendars, start and end times, and spread";
-
-/// Returns whether the job or one of its steps sets a field that needs feature level 10.
-pub fn uses_gate_fields(job: &pb::Job) -> bool {
-    has_own_gate_fields(job) || steps_use_gates(&job.steps)
-}
-
-/// Returns whether any step, including a nested one, names a gate.
-pub fn steps_use_gates(steps: &[pb::Step]) -> bool {
-    steps.iter().any(|step| step.gate.is_some() || steps_use_gates(&step.steps))
-}
-
-/// How errors name breakers, which need [`BREAKERS_LEVEL`].
-#[doc(hidden)]
-pub const BREAKERS: &str = "the breakers of gates";
-#[doc(hidden)]
-pub const BREAKERS_LEVEL: u32 = raftsman_domain::level::V0_1_3;
-
 /// Returns whether the job or one of its steps declares or removes a breaker.
 #[doc(hidden)]
 pub fn declares_breaker(job: &pb::Job) -> bool {
@@ -121,7 +101,7 @@ pub fn key_limits_to_pb(limits: &KeyLimits) -> pb::KeyLimits {
     }
 }
 
-/// Like [`uses_gate_fields`], but ignores the steps.
+/// Returns whether the job itself sets a gate, a debounce, a calendar, a start or end time, or a spread.
 pub(super) fn has_own_gate_fields(job: &pb::Job) -> bool {
     job.gate.is_some()
         || job.debounce.is_some()
@@ -365,7 +345,6 @@ mod tests {
     #[test]
     fn plain_job_allocates_no_extension() {
         for job in [plain(), pb::Job { schedule: cron("", 0), ..plain() }] {
-            assert!(!uses_gate_fields(&job));
             assert!(parse_job(job, NOW).unwrap().extension.allocated().is_none());
         }
     }
@@ -407,13 +386,6 @@ mod tests {
     fn zero_shift_is_returned_as_unset() {
         let spec = parse_job(pb::Job { schedule: cron("cn", 0), ..plain() }, NOW).unwrap();
         assert_eq!(cron_of(&spec.into()).unwrap().shift, None);
-    }
-
-    #[test]
-    fn gate_of_a_nested_step_needs_the_feature_level() {
-        let inner = pb::Step { gate: gate(pb::GateLimits::default()), ..Default::default() };
-        let outer = pb::Step { steps: vec![inner], ..Default::default() };
-        assert!(uses_gate_fields(&pb::Job { steps: vec![outer], ..plain() }));
     }
 
     #[test]

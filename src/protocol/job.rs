@@ -142,8 +142,7 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         need_feedback,
         trace: trace.map(|t| TraceContext { traceparent: t.traceparent, tracestate: t.tracestate }),
     };
-    // An older client that reads an on-demand job and sends it back drops the flag, but keeps the placeholder.
-    if on_demand.unwrap_or_else(|| spec.schedule == Schedule::NEVER_DUE) {
+    if on_demand.unwrap_or_default() {
         spec.extension.on_demand = true;
         if !has_schedule {
             spec.schedule = Schedule::NEVER_DUE;

@@ -71,8 +71,7 @@ pub const SHARED_HEADER: &str = "x-raftsman-shared";
 /// Such a submit gets headroom while its node group is full or disk space is low.
 pub const SUBMITTER_HEADER: &str = "x-raftsman-submitter";
 
-/// The header in which a poll sends the `process_number` of a hello, in decimal. An older JobTracker ignores it, whereas it would
-/// reject a new field.
+/// The header in which a poll sends the `process_number` of a hello, in decimal.
 pub const PROCESS_HEADER: &str = "x-raftsman-process";
 
 /// The public protocol, generated from `proto/raftsman/v1`.

@@ -1,5 +1,5 @@
 //! The two names of each cluster limit that is a retention period. The protocol, JSON output and stored text
-//! use `X_kept`. Text for people uses `X_retention`. Input accepts both.
+//! use `X_kept`. Text for people uses `X_retention`. The API accepts both.
 
 /// Returns the name to show for the limit that the protocol calls `name`.
 #[doc(hidden)]

@@ -8,9 +8,6 @@ use super::workflow::omit_step_payloads;
 
 #[doc(hidden)]
 impl pb::Job {
-    /// Names `secret_payload` in error messages.
-    pub const SECRET_PAYLOADS: &'static str = "secret payloads";
-
     /// Removes the payloads of the job and of its steps, and records whether there were any.
     pub fn withhold_payloads(&mut self) {
         if !self.payload.is_empty() || has_payloads(&self.steps) {
@@ -30,8 +27,7 @@ impl pb::Job {
     /// Replaces `payload_withheld` with the payloads of the stored job. Returns whether it has taken any.
     ///
     /// # Errors
-    /// If the stored job cannot supply them, or if the job lacks that field and would erase them. An older client drops the
-    /// field when it reads a job.
+    /// If the stored job cannot supply them, or if the job lacks that field and would erase them.
     pub fn keep_stored_payloads(&mut self, stored: Option<&JobSpec>) -> Result<bool, FieldError> {
         let mut result = Ok(false);
         if self.payload_withheld() {

@@ -36,30 +36,6 @@ pub fn uses_workflow_fields(job: &pb::Job) -> bool {
         || !job.may_spawn.is_empty()
 }
 
-/// The feature level of the fields that [`uses_step_options`] looks for.
-pub const STEP_OPTIONS_LEVEL: u32 = raftsman_domain::level::COMPOSITION;
-/// Names the fields that [`uses_step_options`] looks for, in error messages.
-pub const STEP_OPTIONS: &str = "steps with only_if, optional or secrets";
-
-/// Returns whether any step, including nested ones, sets a field that needs feature level 13.
-pub fn uses_step_options(steps: &[pb::Step]) -> bool {
-    steps.iter().any(|step| {
-        step.only_if.is_some() || step.optional() || step.secrets.is_some() || uses_step_options(&step.steps)
-    })
-}
-
-/// Returns whether any step, including nested ones, names its approvers.
-pub fn uses_approvers(steps: &[pb::Step]) -> bool {
-    steps.iter().any(|step| !step.approvers.is_empty() || uses_approvers(&step.steps))
-}
-
-/// Returns whether any step, including nested ones, sets `signal` or `at_most_once`.
-pub fn uses_signals_or_at_most_once(steps: &[pb::Step]) -> bool {
-    steps
-        .iter()
-        .any(|step| step.signal.is_some() || step.at_most_once() || uses_signals_or_at_most_once(&step.steps))
-}
-
 /// Converts a list of steps without checking their dependencies. Returns `None` if the list is empty.
 ///
 /// # Errors

@@ -204,7 +204,6 @@ fn new_token(
 /// Returns the most privileged role and the others, without duplicates.
 fn parse_roles(request: &pb::CreateTokenRequest) -> Result<(Role, Vec<Role>), FieldError> {
     const CHOICES: &str = "give ADMIN, OPERATOR, SUBMITTER, TASKTRACKER or VIEWER";
-    // An older server would ignore `roles`, and create a token with `role` alone.
     if request.role != 0 && request.roles.iter().any(|role| *role != request.role) {
         return Err(FieldError::new("role", "cannot be combined with roles; list every role in roles"));
     }

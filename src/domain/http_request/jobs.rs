@@ -1,8 +1,7 @@
-//! Finds and validates the requests of a job and its steps, and decides which TaskTrackers accept them.
-
+//! Finds and validates the requests of a job and its steps.
 
 use super::{HTTP_KIND, HttpRequest};
-use crate::{Children, FieldError, JobPatch, JobSpec, Kind, Workflow};
+use crate::{Children, FieldError, JobSpec, Kind, Workflow};
 
 const SECRET_REQUEST_IS_INVALID: &str = "is an invalid request; the reason could quote the secret payload, so check it in a dry run without secret_payload";
 
@@ -14,11 +13,6 @@ impl Kind {
 }
 
 impl JobSpec {
-    /// Whether the job or one of its steps calls a URL.
-    pub fn calls_url(&self) -> bool {
-        self.kind.is_http() || self.extension.workflow.as_ref().is_some_and(|steps| steps.calls_url())
-    }
-
     /// Validates the requests of the job and its steps. [`JobSpec::check`] does not, because the state machine calls it
     /// and must not depend on the rules of one release.
     #[doc(hidden)]
@@ -41,20 +35,7 @@ impl JobSpec {
     }
 }
 
-impl JobPatch {
-    /// Whether the patch sets a kind or a step that calls a URL.
-    pub fn calls_url(&self) -> bool {
-        self.kind.as_ref().is_some_and(Kind::is_http)
-            || self.extension.workflow.iter().flatten().any(|steps| steps.calls_url())
-    }
-}
-
 impl Workflow {
-    /// Whether any step, including a nested one, calls a URL.
-    pub fn calls_url(&self) -> bool {
-        self.all_steps().iter().any(|step| step.kind.as_ref().is_some_and(Kind::is_http))
-    }
-
     /// Validates the requests that the steps have as their own payload. The worker validates those that come from
     /// elsewhere, such as an item.
     #[doc(hidden)]

@@ -21,9 +21,6 @@ pub use version::{V2_FIELD_NAMES, V2_LABEL, needs_v2};
 /// The kind of the jobs whose payload is a request. Only TaskTrackers that name it receive such jobs.
 pub const HTTP_KIND: &str = "raftsman.http";
 
-/// Names such jobs in the error of a cluster whose feature level is too low.
-pub const HTTP_JOBS: &str = "jobs that call a URL";
-
 /// The fields of the first version of the payload. [`request_fields`] has all.
 pub const REQUEST_FIELDS: [&str; 10] = [
     "method",

@@ -113,15 +113,13 @@ fn requests_of_a_job_and_its_nested_steps_are_validated() {
     let mut job = JobSpec::new("g".parse().unwrap(), "t".parse().unwrap(), HTTP_KIND.parse().unwrap());
     assert_eq!(fields(&job), ["payload"]);
     job.payload = r#"{"url":"http://a.example"}"#.into();
-    assert!(job.calls_url() && fields(&job).is_empty());
+    assert!(fields(&job).is_empty());
 
     let step = || Step::new("s".parse().unwrap());
     let workflow = |steps| Some(std::sync::Arc::new(Workflow { steps, ..Workflow::default() }));
     let call = Step { kind: Some(job.kind.clone()), payload: Some("{}".into()), ..step() };
     job.kind = "workflow".parse().unwrap();
-    assert!(!job.calls_url());
     job.extension.workflow = workflow(vec![step(), Step { workflow: workflow(vec![call]), ..step() }]);
-    assert!(job.calls_url());
     assert_eq!(fields(&job), ["steps[1].steps[0].payload"]);
 }
 

@@ -50,9 +50,7 @@ pub fn write(message: &DynamicMessage) -> Object {
 pub(super) fn is_always_written(field: &FieldDescriptor) -> bool {
     let is_empty_when_absent =
         matches!(field.kind(), Kind::String | Kind::Bytes | Kind::Enum(_)) || is_id(field);
-    // A job that is read and sent back must not name a field that an older JobTracker rejects, and a list cannot be optional.
-    let is_recent = field.full_name() == "raftsman.v1.Step.approvers";
-    !field.supports_presence() && !is_recent && (field.is_list() || !is_empty_when_absent)
+    !field.supports_presence() && (field.is_list() || !is_empty_when_absent)
 }
 
 #[doc(hidden)]

@@ -10,7 +10,7 @@ use raftsman_domain::{
 };
 use raftsman_state_machine::schema::calendar::SetCalendar;
 use raftsman_state_machine::schema::command::{Plan, RaiseLevel, RequestKey, Submit};
-use raftsman_state_machine::schema::level::{GATES, NEWEST};
+use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::reply::SubmitReply;
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::{Command, LogEntry, Reply, RunState, StateMachine};
@@ -78,19 +78,18 @@ struct Runs {
     skipped: usize,
 }
 
-/// Returns the starts of a job that skips nothing. They must be the same at every feature level with calendars.
+/// Returns the starts of a job that skips nothing.
 fn starts(spec: JobSpec, holidays: &[i8], changes: &[(i8, &[i8])]) -> Vec<(i8, u8)> {
-    let [oldest, newest] = [GATES, NEWEST].map(|level| runs(level, spec.clone(), holidays, changes));
-    assert_eq!(oldest, newest);
-    assert_eq!(newest.skipped, 0);
-    newest.starts
+    let runs = runs(spec, holidays, changes);
+    assert_eq!(runs.skipped, 0);
+    runs.starts
 }
 
 /// Runs the job from the 10th to the 19th with the first holidays, and changes them at noon of the given days.
-fn runs(level: u32, spec: JobSpec, holidays: &[i8], changes: &[(i8, &[i8])]) -> Runs {
+fn runs(spec: JobSpec, holidays: &[i8], changes: &[(i8, &[i8])]) -> Runs {
     let mut it = Script { machine: open_machine(Arc::default()), now: time(10, 0) };
     let (mut runs, mut number) = (Runs::default(), 0);
-    it.run(Command::RaiseLevel(RaiseLevel { to: level }));
+    it.run(Command::RaiseLevel(RaiseLevel { to: NEWEST }));
     it.set_holidays(holidays);
     let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
     let Reply::Submitted(replies) = it.run(Command::Submit(submit)) else { panic!("not a submit's reply") };
@@ -134,10 +133,7 @@ fn pending_occurrence_that_moves_into_the_past_runs_once_at_once() {
 #[test]
 fn occurrence_that_moves_into_the_past_and_misfires_is_recorded_as_skipped() {
     let spec = JobSpec { misfire: MisfirePolicy::Skip, ..shifted("0 0 9 15 * ?", -1) };
-    // Below feature level 13, the occurrence leaves no record.
-    for (level, skipped) in [(NEWEST, 1), (GATES, 0)] {
-        assert_eq!(runs(level, spec.clone(), &[], &[(14, &[15])]), Runs { starts: Vec::new(), skipped });
-    }
+    assert_eq!(runs(spec, &[], &[(14, &[15])]), Runs { starts: Vec::new(), skipped: 1 });
 }
 
 #[test]

@@ -69,18 +69,17 @@ fn restore_leaves_future_runs_unchanged() {
 }
 
 #[test]
-fn audit_record_of_a_restore_is_readable_at_the_level_of_the_snapshot() {
-    for (level, kind) in
-        [(3, None), (11, Some(NoteKind::NodeAdded)), (NEWEST, Some(NoteKind::SnapshotRestored))]
-    {
+fn restore_raises_old_data_to_the_floor_and_is_audited() {
+    for level in [3, 11, NEWEST] {
         let (mut machine, now) =
             restored(&mut Scenario::at_level(level, "at 1 submit t1 trade").fixture, MissedPolicy::Skip);
-        let note = |kind| Note { kind, node: "n1".into(), detail: "restored".into() };
-        machine.record_origin(now, note(NoteKind::SnapshotRestored)).unwrap();
+        let note = Note { kind: NoteKind::SnapshotRestored, node: "n1".into(), detail: "restored".into() };
+        machine.record_origin(now, note.clone()).unwrap();
         assert_eq!(machine.check().unwrap(), []);
         let stored = machine.tables().get(&Key::Audit(0)).unwrap();
         let event = if let Some(Row::Audit(row)) = stored { Some(row.event) } else { None };
-        assert_eq!(event, kind.map(|kind| AuditEvent::Note(note(kind))), "level {level}");
+        assert_eq!(event, Some(AuditEvent::Note(note)), "level {level}");
+        assert_eq!(machine.feature_level(), level.max(crate::schema::level::FLOOR));
     }
 }
 

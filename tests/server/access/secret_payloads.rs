@@ -6,7 +6,6 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use prost_reflect::MethodDescriptor;
 use raftsman::jobtracker::NodeOptions;
-use raftsman::protocol::Reason;
 use raftsman_test_kit::wait;
 use serde_json::{Value, json};
 

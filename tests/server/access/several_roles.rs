@@ -1,7 +1,6 @@
 //! Tests tokens that combine several roles.
 
 use raftsman::protocol::Reason;
-use raftsman::state_machine::schema::level;
 use raftsman_test_kit::wait;
 use serde_json::json;
 

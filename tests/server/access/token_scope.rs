@@ -4,8 +4,6 @@ use axum::http::StatusCode;
 use raftsman::domain::Kind;
 use raftsman::protocol::Reason;
 use raftsman::protocol::json::{PROTOCOL, enum_name};
-use raftsman::state_machine::StateMachine;
-use raftsman::state_machine::schema::level::{GATES, NEWEST};
 use raftsman_test_kit::wait;
 use serde_json::{Value, json};
 

@@ -1,7 +1,6 @@
 //! Tests that the API denies the detours through a workflow, both before and after an upgrade is finished.
 
 use raftsman::protocol::Reason;
-use raftsman::state_machine::schema::level::{HISTORY_BYTES, NEWEST};
 use raftsman_test_kit::wait;
 use serde_json::{Value, json};
 

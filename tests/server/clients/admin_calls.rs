@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use raftsman::client::{JobRef, JobUpdate, Submit};
-use raftsman::domain::CloseFailures;
-use raftsman::domain::level::URL_JOBS;
+use raftsman::client::{JobRef, Submit};
 use raftsman::protocol::{Reason, pb};
 use raftsman::{Access, ClientError, JobClient};
 use raftsman_test_kit::wait;

@@ -22,8 +22,13 @@ fn levels(cluster: &Cluster) -> Vec<u32> {
     cluster.nodes.iter().map(|node| node.with_state(StateMachine::feature_level)).collect()
 }
 
+fn pause() -> pb::PauseGroupRequest {
+    let idempotency = Some(pb::Idempotency { request_id: "p1".into(), ..Default::default() });
+    pb::PauseGroupRequest { node_group: "trade".into(), by: "ann".into(), idempotency, ..Default::default() }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn finished_upgrade_raises_the_level_of_every_node() {
+async fn finished_upgrade_lets_the_next_leader_replay_responses() {
     let cluster = Cluster::at_feature_level(3, FLOOR).await;
     let leader = cluster.leader().await;
     let mut client = ClusterServiceClient::new(cluster.channel((leader + 1) % 3).await);
@@ -41,6 +46,15 @@ async fn finished_upgrade_raises_the_level_of_every_node() {
         assert_eq!(finished.into_inner(), pb::FinishUpgradeResponse { feature_level: NEWEST, already });
         assert_eq!(levels(&cluster), [NEWEST; 3]);
     }
+    let mut nodes = NodeServiceClient::new(cluster.channel(leader).await);
+    assert!(nodes.pause_group(pause()).await.expect("the call succeeds").into_inner().changed);
+    client
+        .transfer_leader(pb::TransferLeaderRequest::default())
+        .await
+        .expect("the leadership is transferred");
+    let again = nodes.pause_group(pause()).await.expect("the call succeeds").into_inner();
+    assert!(again.changed, "the new leader returns the original response");
+    assert!(again.committed.expect("the request is committed").replayed);
     cluster.stop().await;
 }
 

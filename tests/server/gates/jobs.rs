@@ -6,10 +6,8 @@ use raftsman::JobClient;
 use raftsman::client::{GateLimits, JobUpdate, KeyLimits, UpdateResult};
 use raftsman::domain::{Millis, Timestamp};
 use raftsman::protocol::{Reason, RpcError, pb};
-use raftsman::state_machine::schema::level;
 use serde_json::{Value, json};
 
-use crate::support::auth::cluster_with_auth_and;
 use crate::support::cluster::Cluster;
 use crate::support::dynamic_client::DynamicClient;
 

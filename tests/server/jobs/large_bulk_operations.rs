@@ -1,7 +1,6 @@
 //! Tests selections of several pages, and bulk requests that cancel in batches and share a summary in the audit log.
 
 use raftsman::protocol::Reason;
-use raftsman::state_machine::schema::level::{NEWEST, V0_1_3};
 use serde_json::{Value, json};
 
 use crate::support::auth::{cluster_with_auth, cluster_with_auth_and};

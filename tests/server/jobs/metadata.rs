@@ -1,9 +1,7 @@
 //! Tests that the SDK and the update call accept job metadata and run overrides only once the upgrade is finished.
 
-use raftsman::client::{JobUpdate, UpdateResult};
 use raftsman::domain::{NotifyPolicy, RunOverrides};
-use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
-use raftsman::protocol::{Reason, pb};
+use raftsman::protocol::pb;
 
 use crate::support::cluster::Cluster;
 use crate::support::sdk::client;

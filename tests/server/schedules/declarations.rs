@@ -2,7 +2,6 @@
 //! clock in `src/api/services/schedule/leases.rs`.
 
 use raftsman::protocol::Reason;
-use raftsman::state_machine::schema::level;
 use raftsman_test_kit::wait;
 use serde_json::{Value, json};
 

@@ -1,6 +1,5 @@
 //! The cluster, jobs and JSON accessors that the tests of schedules share.
 
-use raftsman::state_machine::schema::level;
 use serde_json::{Value, json};
 
 use crate::support::auth::cluster_with_auth_and;

@@ -1,7 +1,6 @@
 //! Tests applying, pruning and listing job sets through the API.
 
 use raftsman::protocol::Reason;
-use raftsman::state_machine::schema::level;
 use serde_json::{Value, json};
 
 use super::fixture::{column, job, start, task};

@@ -1,8 +1,7 @@
 //! Tests pauses that end by themselves, and the pause of all node groups.
 
-use raftsman::domain::level::V0_1_3;
+use raftsman::protocol::pb;
 use raftsman::protocol::pb::node_service_client::NodeServiceClient;
-use raftsman::protocol::{Reason, RpcError, pb};
 
 use crate::support::cluster::Cluster;
 use crate::support::raw_grpc::{RawTracker, job};

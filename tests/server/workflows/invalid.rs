@@ -1,10 +1,9 @@
 //! Tests that an invalid workflow gets a clear error and creates nothing.
 
 use raftsman::protocol::Reason;
-use raftsman::state_machine::schema::level;
 use serde_json::{Value, json};
 
-use crate::support::auth::{cluster_with_auth, cluster_with_auth_and};
+use crate::support::auth::cluster_with_auth;
 use crate::support::dynamic_client::DynamicClient;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -434,16 +434,9 @@ fn the_openapi_document_is_fresh() {
 }
 
 #[test]
-fn old_routes_are_deprecated_and_keep_their_operation_ids() {
-    let document = document();
-    for (path, id, is_deprecated) in [
-        ("/v1/hear", "Hear", true),
-        ("/v1/poll-feedback", "PollFeedback", false),
-        ("/v1/jobs/act", "ActOnJobs", true),
-        ("/v1/jobs/bulk", "BulkJobAction", false),
-    ] {
-        let route = &document["paths"][path]["post"];
-        assert_eq!(route["operationId"], id, "{path}");
-        assert_eq!(route["deprecated"].as_bool().unwrap_or(false), is_deprecated, "{path}");
-    }
+fn operation_ids_are_stable_and_the_route_for_old_sdks_is_unlisted() {
+    let paths = &document()["paths"];
+    assert_eq!(paths["/v1/poll-feedback"]["post"]["operationId"], "PollFeedback");
+    assert_eq!(paths["/v1/jobs/bulk"]["post"]["operationId"], "BulkJobAction");
+    assert!(paths.get(UNLISTED_ROUTE).is_none());
 }

@@ -227,13 +227,8 @@ mod tests {
     }
 
     #[test]
-    fn old_and_new_paths_map_to_the_same_call() {
-        for (old, new, call) in
-            [("/v1/hear", "/v1/poll-feedback", "Hear"), ("/v1/jobs/act", "/v1/jobs/bulk", "ActOnJobs")]
-        {
-            assert_eq!(found(Method::POST, old), call);
-            assert_eq!(found(Method::POST, new), call);
-        }
+    fn feedback_route_of_the_previous_sdks_is_served() {
+        assert_eq!(found(Method::POST, "/v1/hear"), found(Method::POST, "/v1/poll-feedback"));
     }
 
     #[test]

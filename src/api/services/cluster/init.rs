@@ -362,8 +362,8 @@ mod tests {
     fn initial_level_is_limited_by_the_request_and_by_the_oldest_member() {
         let mixed = [node(3, None), HandshakeInfo { feature_level_max: level::FLOOR, ..node(5, None) }];
         assert_eq!(initial_level(&mixed[..1], 0), level::NEWEST);
-        assert_eq!(initial_level(&mixed, 0), 5);
-        assert_eq!(initial_level(&mixed, 2), 2);
+        assert_eq!(initial_level(&mixed, 0), level::FLOOR);
+        assert_eq!(initial_level(&mixed[..1], level::FLOOR), level::FLOOR);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use raftsman_domain::RunId;
 use raftsman_protocol::pb;
-use raftsman_state_machine::schema::level::{NEWEST, PLANS};
+use raftsman_state_machine::schema::level::NEWEST;
 
 use super::cluster::Disturbance;
 use super::definition::Definition;
@@ -17,8 +17,8 @@ use super::scenario::Scenario;
 const FAILED: &str = "PRECONDITION_FAILED";
 
 /// Returns an hourly job and its failed run.
-fn with_failure(level: u32) -> (Scenario, RunId) {
-    let scenario = played(level, Source::File, &hourly(), &[NextHour, FailAt(0)]);
+fn with_failure() -> (Scenario, RunId) {
+    let scenario = played(NEWEST, Source::File, &hourly(), &[NextHour, FailAt(0)]);
     let failed = scenario.cluster.runs(scenario.operator.job)[0].id;
     (scenario, failed)
 }
@@ -41,7 +41,7 @@ fn planned_run_outlasts_an_occurrence_but_not_a_manual_run() {
         [(NextHour, true), (Send(Trigger), false), (Send(RetryJob(Choice::Continue)), false)]
     {
         for is_retry in [true, false] {
-            let (mut scenario, failed) = with_failure(NEWEST);
+            let (mut scenario, failed) = with_failure();
             scenario.play(&[event, Drain]);
             let planned_run_id = RunId { number: failed.number + 1, ..failed }.to_string();
             let request = if is_retry {
@@ -61,11 +61,11 @@ fn planned_run_outlasts_an_occurrence_but_not_a_manual_run() {
 
 #[test]
 fn safe_retry_is_refused_after_a_repair_and_during_a_rival_retry() {
-    let (mut scenario, failed) = with_failure(NEWEST);
+    let (mut scenario, failed) = with_failure();
     scenario.play(&[Send(RetryJob(Choice::Continue)), Drain]);
     assert_eq!(send(&scenario, &safe_retry(failed), Mode::Real).outcome, FAILED);
 
-    let (scenario, failed) = with_failure(NEWEST);
+    let (scenario, failed) = with_failure();
     *scenario.cluster.disturbance.lock() = Some(Disturbance::Rival(Box::new(safe_retry(failed))));
     assert_eq!(send(&scenario, &safe_retry(failed), Mode::Real).outcome, FAILED);
     assert_eq!(scenario.cluster.runs(failed.job).len(), 2);
@@ -73,7 +73,7 @@ fn safe_retry_is_refused_after_a_repair_and_during_a_rival_retry() {
 
 #[test]
 fn safe_retry_that_is_sent_again_gets_its_first_response() {
-    let (scenario, failed) = with_failure(NEWEST);
+    let (scenario, failed) = with_failure();
     *scenario.cluster.disturbance.lock() = Some(Disturbance::LeaderChange);
     let response = send(&scenario, &safe_retry(failed), Mode::Keyed(1));
     assert!(response.is_accepted && scenario.cluster.runs(failed.job).len() == 2, "{response:?}");
@@ -81,18 +81,12 @@ fn safe_retry_that_is_sent_again_gets_its_first_response() {
 
 #[test]
 fn warning_that_risks_no_work_does_not_refuse_a_safe_retry() {
-    let (mut scenario, failed) = with_failure(NEWEST);
+    let (mut scenario, failed) = with_failure();
     scenario.play(&[NextHour, FailAt(0)]);
     let last_dead_of = Some(pb::retry_request::LastDeadOf::JobId(failed.job.to_string()));
     let request = Request::Retry(pb::RetryRequest { last_dead_of, if_safe: true, ..Default::default() });
     let response = send(&scenario, &request, Mode::Real);
     assert!(response.is_accepted && response.codes() == ["OTHER_RUNS_MATCH"], "{response:?}");
-}
-
-#[test]
-fn precondition_is_never_ignored_below_its_level() {
-    let (scenario, failed) = with_failure(PLANS);
-    assert_eq!(send(&scenario, &safe_retry(failed), Mode::Real).outcome, "NODE_BEHIND");
 }
 
 #[test]
@@ -109,7 +103,7 @@ fn only_the_step_that_a_retry_names_is_an_expected_repeat() {
 #[test]
 fn safe_and_bulk_retries_are_refused_after_a_backfill_under_a_moved_schedule() {
     for (fails_in_backfill, is_backfilled) in [(false, false), (false, true), (true, false), (true, true)] {
-        let (mut scenario, mut failed) = with_failure(NEWEST);
+        let (mut scenario, mut failed) = with_failure();
         if fails_in_backfill {
             scenario.play(&[Send(BackfillMissing(1)), FailAt(0)]);
             failed = scenario.cluster.runs(*scenario.operator.backfills.first().unwrap())[0].id;
@@ -129,7 +123,7 @@ fn safe_and_bulk_retries_are_refused_after_a_backfill_under_a_moved_schedule() {
 
 #[test]
 fn bulk_retry_ignores_the_backfill_of_a_distant_time() {
-    let (mut scenario, failed) = with_failure(NEWEST);
+    let (mut scenario, failed) = with_failure();
     scenario.play(&[NextHour, Drain, NextHour, Drain, NextHour, Drain]);
     move_schedule(&scenario);
     backfill_last_hour(&mut scenario);

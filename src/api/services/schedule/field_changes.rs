@@ -304,7 +304,7 @@ fn flatten(path: String, value: Json, values: &mut BTreeMap<String, String>) {
     }
 }
 
-/// Hides the schedule that an on-demand job has only for older clients.
+/// Hides the placeholder schedule of an on-demand job.
 fn without_placeholder(mut job: pb::Job) -> pb::Job {
     if job.on_demand() {
         job.schedule = None;

@@ -150,16 +150,14 @@ fn stale_after_100_seconds(task: &str) -> JobSpec {
 
 #[test]
 fn hung_run_is_slow_only_if_it_makes_its_job_skip_occurrences() {
-    for (level, expected) in [(7, &NOTHING[..]), (NEWEST, &["raise job_slow trade/often"][..])] {
-        let mut harness = Harness::at_level(level);
-        harness.submit(repeating("often", 10, None));
-        harness.submit(repeating("hourly", 3600, None));
-        harness.submit(one_shot("once"));
-        harness.start_runs(0);
-        harness.apply(10, Command::Tick);
-        assert_eq!(harness.evaluate(60), NOTHING);
-        assert_eq!(harness.evaluate(61), expected);
-    }
+    let mut harness = Harness::at_level(NEWEST);
+    harness.submit(repeating("often", 10, None));
+    harness.submit(repeating("hourly", 3600, None));
+    harness.submit(one_shot("once"));
+    harness.start_runs(0);
+    harness.apply(10, Command::Tick);
+    assert_eq!(harness.evaluate(60), NOTHING);
+    assert_eq!(harness.evaluate(61), ["raise job_slow trade/often"]);
 }
 
 #[test]

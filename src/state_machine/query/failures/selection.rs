@@ -1,8 +1,7 @@
 //! Selects open failures by their group, or only those that a problem has counted.
 //!
 //! The text form is `GROUP`, `GROUP@LAST` or `GROUP@FIRST..LAST`, where a bound is `MILLISECONDS:RUN`. For unknown
-//! outcomes, `unknown:` precedes the bounds. The cluster stores nothing about a selection. An older JobTracker rejects a
-//! form that it does not know, or takes the whole text for a group, and so selects nothing.
+//! outcomes, `unknown:` precedes the bounds. The cluster stores nothing about a selection.
 
 use std::fmt;
 use std::str::FromStr;

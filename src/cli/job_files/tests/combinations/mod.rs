@@ -391,6 +391,8 @@ impl Case<'_> {
             ("cancel", Some((_, id))) => state.cancel(id),
             ("suspend", Some((_, id))) => state.suspend(id),
             ("update", Some((_, id))) => state.update(id, priority),
+            // The API writes patches that need the level at which it serves.
+            ("rollback", Some(_)) if state.level() < NEWEST_LEVEL => {}
             ("rollback", Some((_, id))) => {
                 state.update(id, priority);
                 state.roll_back(id);

@@ -168,18 +168,12 @@ fn failed_step_is_reported_while_another_branch_waits_unless_it_is_optional() {
 }
 
 #[test]
-fn job_slow_names_the_running_step_and_stands_in_for_the_new_rules_before_an_upgrade() {
-    for (level, step, expected, text) in [
-        (NEWEST, work("settle"), "raise job_slow trade/close", "step settle is running"),
-        (
-            NEWEST,
-            approval("sign-off"),
-            "raise approval_pending trade/3.2/0/sign-off",
-            "job approve 2.0/0 sign-off`",
-        ),
-        (SCHEDULE_SETS, approval("sign-off"), "raise job_slow trade/close", "later occurrences are skipped"),
+fn job_slow_names_the_running_step() {
+    for (step, expected, text) in [
+        (work("settle"), "raise job_slow trade/close", "step settle is running"),
+        (approval("sign-off"), "raise approval_pending trade/3.2/0/sign-off", "job approve 2.0/0 sign-off`"),
     ] {
-        let mut harness = Harness::at_level(level);
+        let mut harness = Harness::at_level(NEWEST);
         harness.submit(with_steps(repeating("close", 10, None), vec![step]));
         harness.start_runs(0);
         harness.apply(10, Command::Tick);

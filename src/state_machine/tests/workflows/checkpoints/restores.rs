@@ -7,7 +7,6 @@ use crate::fixture::Fixture;
 use crate::query::overdue::{Overdue, SnapshotState};
 use crate::schema::checkpoint::WaitState;
 use crate::schema::codec::{decode_row, encode_row};
-use crate::schema::level::CHECKPOINTS;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{operation, plain_job};
@@ -85,14 +84,6 @@ fn scheduled_run_becomes_dead_instead_of_timing_out_and_its_retry_waits_again() 
             it.begin_wait(&push, "go", receive());
         }
     }
-}
-
-#[test]
-fn restore_of_an_older_snapshot_holds_a_signal_wait_at_once() {
-    let mut it = Fixture::with_tracker_at(CHECKPOINTS);
-    let run = it.submit(job(vec![signal_step("w")]));
-    it.restore_after(1, MissedPolicy::Skip);
-    assert!(it.is_held(run));
 }
 
 #[test]

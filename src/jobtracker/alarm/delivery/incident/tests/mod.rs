@@ -14,9 +14,10 @@ use raftsman_domain::{
 };
 use raftsman_state_machine::Command;
 use raftsman_state_machine::query::backfills::{backfill_job, description};
+use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::command::{
-    Cancel, Dismiss, Drain, JobOperation, JobRef, OfflineReason, PauseQueue, RequestKey, Retry, RetryTarget,
-    RunRef, SilenceAlarm, TriggerWith,
+    AlarmDelivery, AlarmsNotified, Cancel, Dismiss, Drain, JobOperation, JobRef, OfflineReason, PauseQueue,
+    RequestKey, Retry, RetryTarget, RunRef, SilenceAlarm, TriggerWith,
 };
 use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
 use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute};
@@ -279,13 +280,25 @@ fn alarm_that_was_sent_before_the_upgrade_recovers_under_its_old_key() {
     let mut world = world_at(CHECKPOINTS);
     world.errors.insert("", REFUSED);
     world.submit([repeating("a", 60)]);
+    // The releases of that level recorded a delivery without an incident.
+    world.is_grouping_delayed = true;
     world.run_until(30);
+    let alarm = world.queue().ungrouped().next().unwrap().clone();
+    let delivery = AlarmDelivery {
+        rule: alarm.rule,
+        subject: alarm.subject,
+        id: alarm.row.id,
+        target: world.receivers[CHAT].target.name.clone(),
+        transition: AlarmTransition::Raised,
+    };
+    world.apply(Command::AlarmsNotified(AlarmsNotified::new(vec![delivery])));
+    world.is_grouping_delayed = false;
     world.fixture.raise_level(NEWEST);
     world.errors.clear();
     world.run_until(100);
     let keys: Vec<_> =
         world.receivers[CHAT].messages.iter().map(|it| it.body["dedup_key"].as_str().unwrap()).collect();
-    assert_eq!(keys, ["c1/job_failed/trade/a"; 2]);
+    assert_eq!(keys, ["c1/job_failed/trade/a"]);
 }
 
 #[test]

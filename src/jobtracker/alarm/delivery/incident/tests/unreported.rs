@@ -90,16 +90,14 @@ fn every_route_learns_of_its_dropped_job() {
 
 #[test]
 fn failures_without_a_described_cause_notify_again() {
-    for (level, error, messages) in
-        [(NEWEST, "exit code 1", 2), (NEWEST, REFUSED, 1), (CHECKPOINTS, "exit code 1", 1)]
-    {
-        let mut world = world_at(level);
+    for (error, messages) in [("exit code 1", 2), (REFUSED, 1)] {
+        let mut world = world();
         world.errors.insert("", error);
         for (task, second) in [("thumbnail", 400), ("preview", 800), ("backup", 830)] {
             world.submit([one_shot(task)]);
             world.run_until(second);
         }
-        assert_eq!(labels(&world), vec!["WARNING"; messages], "{error} at level {level}");
+        assert_eq!(labels(&world), vec!["WARNING"; messages], "{error}");
     }
 }
 
@@ -121,16 +119,14 @@ fn dropped_last_occurrence_is_reported() {
 
 #[test]
 fn failure_of_an_on_demand_job_notifies_again_after_a_quiet_period() {
-    for (level, messages) in [(NEWEST, 2), (CHECKPOINTS, 1)] {
-        let mut world = world_at(level);
-        world.errors.insert("", REFUSED);
-        world.submit([one_shot("export").into_on_demand()]);
-        for (customer, second) in [("acme", 30), ("globex", 700), ("initech", 730)] {
-            trigger(&mut world, "export", customer);
-            world.run_until(second);
-        }
-        assert_eq!(labels(&world), vec!["WARNING"; messages], "level {level}");
+    let mut world = world();
+    world.errors.insert("", REFUSED);
+    world.submit([one_shot("export").into_on_demand()]);
+    for (customer, second) in [("acme", 30), ("globex", 700), ("initech", 730)] {
+        trigger(&mut world, "export", customer);
+        world.run_until(second);
     }
+    assert_eq!(labels(&world), ["WARNING"; 2]);
 }
 
 #[test]

@@ -63,7 +63,7 @@ pub(super) struct World {
 pub(super) struct Receiver {
     pub(super) is_down: bool,
     pub(super) messages: Vec<Message>,
-    target: Target,
+    pub(super) target: Target,
     schedule: Schedule,
 }
 
