@@ -29,7 +29,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 install_sdk "$builder" .. "$work/site"
 cp -R . "$work/tests"
-cp -R ../docs/django.md ../../../docs/guides/checkpoints.md ../../../examples/django-shop "$work/tests"
+cp -R ../docs/django.md ../../../docs/guides/import-into-postgresql.md ../../../examples/django-shop "$work/tests"
 cp -R ../../../tests/python_kit "$work/site"
 with_postgres=$(realpath ../../../scripts/test/with-postgres.sh)
 cd "$work/tests"

@@ -27,8 +27,8 @@ WAITERS = "select count(*) from pg_locks where locktype = 'advisory' and objid =
 
 
 def test_every_row_arrives(tmp_path):
-    section = Path("checkpoints.md").read_text().partition("## Import into PostgreSQL")[2].partition("\n## ")[0]
-    program, submit, check = re.findall(r"```\w+\n(.*?)```", section, re.DOTALL)
+    page = Path("import-into-postgresql.md").read_text()
+    program, submit, check = re.findall(r"```\w+\n(.*?)```", page, re.DOTALL)
     (tmp_path / "importer.py").write_text(program)
     (tmp_path / "raftsman").symlink_to(os.environ["RAFTSMAN_BINARY"])
     options = {"cwd": tmp_path, "env": {**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}"}}
