@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use raftsman_client::{ClientError, JobClient};
+use raftsman_domain::level;
 use raftsman_protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman_protocol::{Reason, RpcError, pb};
 use serde_json::json;
@@ -279,6 +280,13 @@ async fn status(global: &GlobalOptions) -> CommandResult {
     if let Some(reminder) = builds::unfinished_upgrade(&status) {
         print_stderr(reminder);
     }
+    let is_outdated =
+        |node: &pb::ClusterNode| node.health() == pb::NodeHealth::Up && node.feature_level_max < level::FLOOR;
+    if status.nodes.iter().any(is_outdated) {
+        for node in status.nodes.iter_mut().filter(|node| node.feature_level_max > level::FLOOR) {
+            node.note = "serves no clients until the outdated JobTrackers are upgraded or stopped".into();
+        }
+    }
     let rows: Vec<_> = status.nodes.iter().map(row).collect();
     Ok(global.output().print(Shape::Many, &COLUMNS, &rows)?)
 }
@@ -377,6 +385,12 @@ async fn finish_upgrade(global: &GlobalOptions) -> CommandResult {
         return Err(Failure::Conflict(format!(
             "the feature level is {}, but {} supports {}: the leader runs the previous release; upgrade every JobTracker first",
             response.feature_level, newer.name, newer.feature_level_max
+        )));
+    }
+    if response.feature_level < level::NEWEST {
+        return Err(Failure::Conflict(format!(
+            "the feature level is {}, because the JobTrackers run the previous release; upgrade and restart each of them first",
+            response.feature_level
         )));
     }
     if super::limits::lacks_history_limit(&client).await.unwrap_or(false) {

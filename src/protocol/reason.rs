@@ -212,8 +212,8 @@ reasons! {
     NodeBehind "NODE_BEHIND" FailedPrecondition 412 Never exit 6:
         "A JobTracker lags behind the log, or the change needs a feature level that the \
          cluster has not reached."
-        fix "Wait until the JobTracker has caught up, or upgrade all JobTrackers and run `raftsman \
-         cluster finish-upgrade`. Then retry."
+        fix "Check in `raftsman cluster status -o wide` that every JobTracker is up, has caught up and \
+         runs the newest release. Then retry."
     MajorityAtRisk "MAJORITY_AT_RISK" FailedPrecondition 412 Never exit 6:
         "The change would leave the cluster without a majority of reachable voters."
         fix "First restore the unreachable JobTrackers or add new ones."

@@ -53,7 +53,8 @@ pub(super) async fn findings(
                 findings.extend(check_node(&node.name, &String::from_utf8_lossy(&metrics)));
                 if let Err(error) = &alarms {
                     let found = format!("cannot read its alarms: {error}");
-                    findings.push(Finding::failed("reads", &node.name, found, "check its disk and its log"));
+                    let fix = "check `raftsman cluster status`, the node's log and its disk";
+                    findings.push(Finding::failed("reads", &node.name, found, fix));
                 }
                 local_alarms.push(alarms.ok());
                 views.push(view);

@@ -28,7 +28,14 @@ pub(super) fn summary(run: Option<&pb::Run>) -> String {
 /// Returns the labels and values for `raftsman job get`.
 pub(super) fn lines(run: &pb::Run) -> impl Iterator<Item = (&'static str, String)> {
     let id = &run.run_id;
-    let outcome = || format!("unknown; check whether run {id} did its work before you retry it");
+    let outcome = || match run.dismissed {
+        true => format!(
+            "unknown when the run ended; `raftsman job logs {id}` shows why it was dismissed, such as a late success"
+        ),
+        false => format!(
+            "unknown; check whether run {id} did its work, or still runs on its worker, before you retry it"
+        ),
+    };
     let lines = [
         run.parked.as_ref().map(|parked| ("Parked:", parked_text(parked))),
         run.has_checkpoints.then(|| ("Checkpoints:", format!("see `raftsman job checkpoints {id}`"))),

@@ -35,11 +35,6 @@ pub fn compile_script(source: &ShellCommand, shell: Option<Shell>) -> Result<Str
     Ok(script)
 }
 
-/// Whether [`compile_script`] made this script for a command with a `shell`.
-pub fn names_shell(script: &[u8]) -> bool {
-    script.starts_with(HEADER.as_bytes())
-}
-
 /// Returns the text before the variables, and the text before the quoted command.
 pub(super) fn shell_lines(shell: Shell) -> (String, &'static str) {
     match shell {

@@ -15,9 +15,9 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-pub use compile::{compile_script, names_shell, quoted};
+pub use compile::{compile_script, quoted};
 pub use recover::{RecoveredScript, recover_command, recover_script};
-pub use released::{compile_command, until_output_ends, waits_for_output};
+pub use released::{compile_command, until_output_ends};
 
 /// The kind of the jobs whose payload is a script.
 pub const SHELL_KIND: &str = "sh";

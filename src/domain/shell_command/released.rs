@@ -98,8 +98,3 @@ pub fn compile_command(source: &ShellCommand) -> Result<String, FieldError> {
 pub fn until_output_ends(run: &str) -> String {
     format!("{WAIT_START}{run}{WAIT_END}")
 }
-
-/// Returns whether a script ends with the text of [`until_output_ends`].
-pub fn waits_for_output(script: &[u8]) -> bool {
-    script.ends_with(WAIT_END.as_bytes()) && String::from_utf8_lossy(script).contains(WAIT_START)
-}

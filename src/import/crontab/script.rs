@@ -56,8 +56,8 @@ pub(super) fn script(
         notes.push(Note::new(Reason::CronAsItRan, message));
     }
     if has_pipe(&command) {
-        let message = "as in cron, only the last command of a pipe can fail the run; to notice the others, give the job \
-                       `shell: bash` after the import";
+        let message = "as in cron, only the last command of a pipe can fail the run; to notice the others, write the line \
+                       as `bash -o pipefail -c 'PIPE'` before you import it";
         notes.push(Note::new(Reason::CronAsItRan, message));
     }
     if is_guarded(&command) {

@@ -62,7 +62,11 @@ async fn attempt(tracker: &JobTracker, is_leader: bool, reported: &mut Vec<Strin
     if is_leader {
         for voter in outdated {
             match raft.transfer_leader(voter.id).await {
-                Ok(()) => return,
+                Ok(()) => {
+                    return raftsman_log::info!(
+                        "handed the leadership to {voter}, which can serve at this level"
+                    );
+                }
                 Err(error) => raftsman_log::warn!(%error, "failed to hand the leadership to {voter}"),
             }
         }

@@ -91,15 +91,18 @@ pub(crate) fn give_up_pinned_run(change: &mut Change<'_>, run: RunId) -> Result<
     }
     let (problem, fix) = match change.tracker(&live.node_group, pin)? {
         None => ("has been unknown", "start it"),
-        Some(row) if row.is_expected_back() => {
-            ("has been offline", "start it, or drain it if it is gone for good,")
-        }
         Some(row) if !row.is_online() => ("has been offline", "start it"),
         Some(row) if row.drained.is_some() => ("has been drained", "undrain it"),
         Some(_) => ("has not matched the run's kind and labels", "restore them"),
     };
-    let error = format!(
+    let mut error = format!(
         "the run is pinned to TaskTracker {pin}, which {problem} for at least {PIN_GRACE}; {fix} and retry the workflow"
     );
+    if change
+        .tracker(&live.node_group, pin)?
+        .is_some_and(|row| row.extension.traits.fixed_identity && !row.is_online())
+    {
+        error += "; if it is gone for good, drain it and retry with --skip for this step";
+    }
     end::end_run(change, run, ActiveRun::clone(&live), RunEnd::without_result(FinalState::Dead, error))
 }

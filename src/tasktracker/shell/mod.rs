@@ -254,12 +254,12 @@ impl ShellRunner {
         if run.killed_background().iter().any(|process| !checkpoints.has_open_call(process.pid)) {
             anyhow::bail!(match self.background {
                 Background::Stay => {
-                    "the command ended before its background processes, which were killed; `wait` for them, or redirect \
-                     their output to leave them running"
+                    "the command ended before its background processes, which were killed; wait for each with `wait $!`, or \
+                     redirect both its outputs, as in `>log 2>&1 &`, to leave it running"
                 }
                 Background::Stop => {
-                    "the command ended before its background processes, which were killed; `wait` for them, or end them \
-                     in the command"
+                    "the command ended before its background processes, which were killed; wait for each with `wait $!`, or \
+                     end it in the command"
                 }
             });
         }

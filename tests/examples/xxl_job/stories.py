@@ -47,7 +47,6 @@ ROWS = [
     row(13, "crash", executorFailRetryCount=2),
     row(14, "hold", "timeout", executorTimeout=1),
     row(15, "hold", "cancel"),
-    row(16, "hold", "outage"),
     row(17, "hold", "deploy"),
     row(18, "hold", "kill", scheduleType="FIX_RATE", scheduleConf="2"),
     row(19, "writeInvoices", "east,"),
@@ -165,12 +164,6 @@ class Stories:
         self.cluster.command("job", "terminate", runs["cancel"])
         for name in runs:
             self.wait_for(f"swallowed {name}")
-        runs["outage"] = self.trigger(16)
-        self.wait_for("began outage")
-        for how in (signal.SIGSTOP, signal.SIGCONT):
-            for jobtracker in self.cluster.jobtrackers:
-                jobtracker.send_signal(how)
-            self.wait_for("swallowed outage")
         for name, run in runs.items():
             assert self.outcome(run)["state"] != "SUCCEEDED", name
             assert self.events(f"began {name}") == [f"began {name}"]

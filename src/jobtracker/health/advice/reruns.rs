@@ -268,9 +268,9 @@ fn covered(job: JobId) -> Advice {
 /// The command is for the case that the work was done, so it repeats nothing.
 fn check_outcome(run: RunId, steps: Vec<String>) -> Advice {
     let introduction = if steps.is_empty() {
-        "check whether the work was done; retry the run only if it was not, and otherwise settle it with"
+        "check whether the work was done or still runs on its worker; retry the run only if neither, and otherwise settle it with"
     } else {
-        "check whether the work was done, and keep --skip for each step that did it in"
+        "check whether the work was done or still runs on its worker, and keep --skip for each step that did it in"
     };
     Advice::new(introduction, Action::CheckOutcome { run, steps })
 }

@@ -106,7 +106,12 @@ fn continuing_execution_is_stopped_when_its_job_is_deleted() {
     term.receive(stream, heartbeat(1));
     assert_eq!(terminated(&mut inbox), []);
     let job = JobRef::Id(run.job);
-    term.propose(Command::Delete(JobOperation { request: RequestKey::None, job, expected_revision: 0, reason: String::new() }));
+    term.propose(Command::Delete(JobOperation {
+        request: RequestKey::None,
+        job,
+        expected_revision: 0,
+        reason: String::new(),
+    }));
     term.receive(stream, heartbeat(2));
     assert_eq!(terminated(&mut inbox), [execution]);
 }
