@@ -3,8 +3,8 @@
 //!
 //! The attempts of a run take turns at one lock, in which each may leave its success for the next.
 
-use std::collections::{BTreeMap, HashMap};
-use std::hash::BuildHasher as _;
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -29,9 +29,10 @@ pub(super) struct Success {
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
     /// The runs that have an attempt or a success.
-    runs: HashMap<String, Arc<Mutex<Option<Success>>>>,
+    runs: BTreeMap<String, Arc<Mutex<Option<Success>>>>,
     /// The runs of the successes that the cluster has not accepted.
     successes: BTreeMap<ExecutionId, String>,
+    hasher: RandomState,
 }
 
 /// One execution's place among the attempts of its run.
@@ -45,7 +46,7 @@ impl Attempts {
     pub(super) fn begin(&mut self, push: &pb::JobPush, payload: &[u8]) -> Attempt {
         let pb::JobPush { kind, content_type, params, planned_time, checkpoint_scope, .. } = push;
         let input = (kind, content_type, params, planned_time, checkpoint_scope, payload);
-        let input_hash = self.runs.hasher().hash_one(input);
+        let input_hash = self.hasher.hash_one(input);
         Attempt { run: Arc::clone(self.runs.entry(push.run_id.clone()).or_default()), input_hash }
     }
 

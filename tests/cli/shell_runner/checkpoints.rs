@@ -184,7 +184,7 @@ fn only_cleanup_is_stored_after_a_stop(cluster: &DevCluster) {
 }
 
 fn once_that_exits_0_on_the_signal_is_not_stored(cluster: &DevCluster) {
-    let trace = NamedTempFile::new().unwrap();
+    let trace = NamedTempFile::new().expect("a temporary file");
     let work = r#"trap "exit 0" TERM; (echo begun >> "$TRACE"; exec sleep 600) & wait"#;
     let script =
         format!(r#"trap : TERM; raftsman checkpoint once export -- sh -c '{work}'; echo $? >> "$TRACE""#);
@@ -192,7 +192,7 @@ fn once_that_exits_0_on_the_signal_is_not_stored(cluster: &DevCluster) {
     let mut worker =
         Process::spawn("export", command.args(["--command", &script]).env("TRACE", trace.path()));
     let job = cluster.ok("job submit export -g export -o id");
-    wait::until("the command", || fs::read_to_string(trace.path()).unwrap() == "begun\n");
+    wait::until("the command", || fs::read_to_string(trace.path()).is_ok_and(|text| text == "begun\n"));
     worker.signal(Signal::TERM);
     worker.wait();
     assert_eq!(cluster.run_line(&format!("job checkpoints {job} export")).0, 3);
