@@ -80,7 +80,7 @@ fn line_with_a_pipe_gets_a_note() {
     {
         let entries = entries(USER, &format!("@daily {command}"));
         assert_eq!(
-            entries[0].notes.iter().any(|note| note.message.contains("`shell: bash`")),
+            entries[0].notes.iter().any(|note| note.message.contains("bash -o pipefail")),
             has_note,
             "{command}"
         );
