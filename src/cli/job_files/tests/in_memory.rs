@@ -120,7 +120,11 @@ impl Cluster for TestCluster {
         Ok(self.state().list_job_set(&request))
     }
 
-    async fn apply_jobs(&self, request: pb::ApplyJobsRequest) -> Result<pb::ApplyJobsResponse, Failure> {
+    async fn apply_jobs(&self, mut request: pb::ApplyJobsRequest) -> Result<pb::ApplyJobsResponse, Failure> {
+        if self.state().level() == STORED_LEVEL {
+            // The commands of that level have no fallback gates.
+            request.jobs.iter_mut().for_each(|job| job.fallback_gates.clear());
+        }
         Ok(self.state().apply_jobs(&request))
     }
 
