@@ -27,6 +27,8 @@ pub(in crate::tests) struct Member {
     pub(in crate::tests) job: JobId,
     /// `None` if the job was deleted before it ended.
     pub(in crate::tests) definition: Option<JobSpec>,
+    /// Whether the count of the definition is known without its job. Older feature levels stored only a hash.
+    has_count: bool,
     /// The job's revision after it was last applied.
     revision: u32,
     pub(super) pruned_while_suspended: bool,
@@ -195,6 +197,7 @@ impl Model {
             && !is_released
         {
             (member.set, member.definition) = (Some(set.clone()), higher.or(definition));
+            member.has_count = Rule::RaisedCountContinues.applies_at(self.level);
             return verdict;
         }
         let member = self.members.get(&key).cloned();
@@ -229,6 +232,7 @@ impl Model {
                 job,
                 revision: self.jobs[&job].revision,
                 definition,
+                has_count: Rule::RaisedCountContinues.applies_at(self.level),
                 pruned_while_suspended: false,
                 declared_by: None,
                 final_progress,
@@ -282,7 +286,8 @@ impl Model {
             return Some((new.count?.saturating_sub(used), JobSpec { schedule, ..self.essence(spec) }));
         }
         let job = self.jobs.get(&member.job).filter(|_| self.keys.get(&key_of(spec)) == Some(&member.job));
-        job.map(|job| self.essence(&job.spec)).into_iter().chain([applied]).find_map(|earlier| {
+        let applied = member.has_count.then_some(applied);
+        job.map(|job| self.essence(&job.spec)).into_iter().chain(applied).find_map(|earlier| {
             let Schedule::Repeat(old) = &earlier.schedule else { return None };
             let missing = new.count?.saturating_sub(old.count?);
             let is_same = (old.interval, old.first) == (new.interval, new.first)
@@ -487,6 +492,7 @@ impl Model {
                 job: id,
                 revision: seen.revision,
                 definition,
+                has_count: false,
                 pruned_while_suspended,
                 declared_by,
                 final_progress: None,
