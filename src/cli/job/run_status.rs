@@ -29,9 +29,7 @@ pub(super) fn summary(run: Option<&pb::Run>) -> String {
 pub(super) fn lines(run: &pb::Run) -> impl Iterator<Item = (&'static str, String)> {
     let id = &run.run_id;
     let outcome = || match run.dismissed {
-        true => format!(
-            "unknown when the run ended; `raftsman job logs {id}` shows why it was dismissed, such as a late success"
-        ),
+        true => format!("unknown when the run ended; `raftsman job logs {id}` shows why it was dismissed"),
         false => format!(
             "unknown; check whether run {id} did its work, or still runs on its worker, before you retry it"
         ),

@@ -57,7 +57,7 @@ pub(super) fn script(
     }
     if has_pipe(&command) {
         let message = "as in cron, only the last command of a pipe can fail the run; to notice the others, write the line \
-                       as `bash -o pipefail -c 'PIPE'` before you import it";
+                       as `bash -o pipefail -c 'PIPE'` and import that instead; if this job is already stored, cancel it";
         notes.push(Note::new(Reason::CronAsItRan, message));
     }
     if is_guarded(&command) {

@@ -70,7 +70,7 @@ impl Health<'_> {
                 Advice::new("send the signal with", Action::Signal(run, name.clone()))
             }
             (Some(WaitDetail::PinnedUnavailable(identity)), _) => Advice::new(
-                format!("start {identity} again, or give up this child with"),
+                format!("start {identity} again, or give up this child, which then counts as failed, with"),
                 Action::Cancel(job),
             ),
             (Some(WaitDetail::PinnedBusy), _) => Advice::new(add_slots, Action::AddSlots(group, pin)),
