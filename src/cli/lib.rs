@@ -303,12 +303,16 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
 }
 
 async fn interruptible<T>(running: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let mut running = std::pin::pin!(running);
     tokio::select! {
-        // Poll the command first, so that one with its own Ctrl-C handler can print its message.
         biased;
-        outcome = running => outcome,
-        _ = tokio::signal::ctrl_c() => Err(Failure::Interrupted),
+        outcome = &mut running => return outcome,
+        _ = tokio::signal::ctrl_c() => {}
     }
+    // A command with its own Ctrl-C handler is polled once more, so that it can print its message. Tokio notifies the handlers
+    // one at a time, and fires a timer only after it has notified them all.
+    tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+    futures_util::FutureExt::now_or_never(running).unwrap_or(Err(Failure::Interrupted))
 }
 
 fn completions(shell: clap_complete::Shell) -> CommandResult {
