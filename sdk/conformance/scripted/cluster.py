@@ -42,7 +42,7 @@ class Cluster:
             "feedback": self.feedback.poll, "watch": lambda _: self.leadership(), "open_client": self.open_client,
             "declare": lambda _: {"renew_after": "0.200s"}, "write_checkpoint": checkpoints.write, "read_checkpoints": checkpoints.read,
             "cluster": lambda _: {"nodes": [], "feature_level": FEATURE_LEVEL}, "heartbeat": self.trackers.heartbeat,
-            "wait_many": self.jobs.wait_many,
+            "wait_many": self.jobs.wait_many, "polls": self.trackers.polls,
         }
 
     def handle(self, node: int, call: str, request: Json) -> Json:
@@ -71,6 +71,8 @@ class Cluster:
         """Logs a request. Each item of a batch gets an entry too, so that patterns do not depend on the batching."""
         entries: list[Json] = [{"call": call, **request}]
         entries += [{"call": "submitted", **job} for job in request.get("jobs", [])]
+        headers: Json = {name: request[name] for name in ("process_number", "token") if name in request}
+        entries += [{"call": "poll", "sent_in": call, **headers, **poll} for poll in request.get("polls", [])]
         running = {job.execution.id: job for job in self.jobs.all.values() if job.execution}
         for result in request.get("results", []):
             job = running.get(result["execution"])

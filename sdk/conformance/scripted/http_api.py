@@ -24,7 +24,7 @@ ROUTES = {
     "signal": f"POST {JOB}/runs/(?P<number>[0-9]+)/signal",
     "write_checkpoint": "POST /v1/checkpoints/write",
     "read_checkpoints": "POST /v1/checkpoints/read",
-    **{call: f"POST /v1/{call}" for call in ("poll", "complete", "report", "return", "emit", "inputs")},
+    **{call: f"POST /v1/{call}" for call in ("poll", "polls", "complete", "report", "return", "emit", "inputs")},
 }
 JSON_HEADERS = {"content-type": "application/json"}
 

@@ -21,6 +21,8 @@ class Execution:
     tracker: str
     # Whether a poll has listed it.
     arrived: bool = False
+    # If the response to a result carried it, the number of the poll that was then the newest.
+    carried_after: int | None = None
     stop: str | None = None
     stop_sent: bool = False
 

@@ -1,5 +1,7 @@
 """The mock cluster's TaskTracker calls, which follow docs/reference/workers.md."""
 
+import time
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from .jobs import Execution, Job, Jobs, bytes_of
@@ -19,6 +21,8 @@ class Session:
 
     start_number: int
     newest: int = 0
+    # The newest poll.
+    poll: Json = field(default_factory=dict)
     # The highest number of a poll whose wait a heartbeat has ended.
     no_wait_for: int = -1
     # Whether its process has ended, which frees its identity.
@@ -45,9 +49,13 @@ class Trackers:
         self.sessions: dict[str, Session] = {}
         # These executions are delivered once more, although polls list them.
         self.redelivered: set[str] = set()
+        # The polls of these identities fail.
+        self.rejected: set[str] = set()
 
     def session(self, request: Json) -> Session:
         identity = request["identity"]
+        if identity in self.rejected:
+            raise ApiError(400, "INVALID_ARGUMENT", "the mock cluster rejects this TaskTracker")
         known = self.sessions.get(identity)
         if known is None or (known.gone and known.start_number != request["start_number"]):
             known = self.sessions[identity] = Session(request["start_number"])
@@ -56,19 +64,48 @@ class Trackers:
         return known
 
     def poll(self, request: Json) -> Json:
+        self.receive(request)
+        self.wait([request], request.get("process_number"))
+        return self.respond(request)
+
+    def polls(self, request: Json) -> Json:
+        """Serves a shared poll. A poll that fails gets an empty entry, and ends the wait of the others."""
+        polls, accepted = request["polls"], []
+        for poll in polls:
+            if not poll.get("heartbeat_only") and not poll.get("leave"):
+                with suppress(ApiError):
+                    self.receive({**poll, "process_number": request.get("process_number")})
+                    accepted.append(poll)
+        if len(accepted) == len(polls):
+            self.wait(polls, request.get("process_number"))
+        return {"results": [{"response": self.respond(poll)} if poll in accepted else {} for poll in polls]}
+
+    def receive(self, request: Json) -> None:
         session = self.session(request)
         number = request.get("poll_number", 0)
         session.samples.update({int(sample["number"]): sample for sample in request.get("samples", [])})
-        overtaken = session.killed or number < session.newest
-        if not overtaken:
-            session.newest, session.gone = number, bool(request.get("leave"))
+        if not session.killed and number >= session.newest:
+            session.newest, session.gone, session.poll = number, bool(request.get("leave")), request
             self.reconcile(request)
-        if not request.get("leave") and not request.get("no_wait"):
-            # The polls that stand for a gRPC stream have no number.
-            timeout = None if self.holds_polls and number else POLL_WAIT
-            self.changed.wait_for(lambda: number < session.newest or number == session.no_wait_for or self.jobs.stopped
-                                  or self.has_update(session, request), timeout)
-        newest = not overtaken and number == session.newest and not session.gone
+
+    def wait(self, polls: list[Json], process_number: int | None) -> None:
+        """Waits until one of the polls is due. The waits of a process with several TaskTrackers end together."""
+        timeout = POLL_WAIT
+        if sum(session.poll.get("process_number") == process_number for session in self.sessions.values()) > 1 and process_number:
+            timeout -= time.monotonic() % POLL_WAIT
+        # The polls that stand for a gRPC stream have no number.
+        is_held = self.holds_polls and polls[0].get("poll_number")
+        self.changed.wait_for(lambda: self.jobs.stopped or any(map(self.is_due, polls)), None if is_held else timeout)
+
+    def is_due(self, request: Json) -> bool:
+        session, number = self.sessions[request["identity"]], request.get("poll_number", 0)
+        return bool(request.get("leave") or request.get("no_wait") or number < session.newest or number == session.no_wait_for
+                    or self.has_update(session, request))
+
+    def respond(self, request: Json) -> Json:
+        session = self.sessions[request["identity"]]
+        is_current = session.start_number == request["start_number"] and not session.killed and not session.gone
+        newest = is_current and request.get("poll_number", 0) == session.newest
         response = {"session_id": "41.0", "stop_working_after": self.stop_working_after, "limits": dict(self.limits),
                   "jobs": self.pushes(request) if newest else [], "stop": self.stops(request), "slots": request.get("capacity", 1)}
         if session.samples:
@@ -106,7 +143,7 @@ class Trackers:
                 execution.arrived = True
             elif execution.arrived:
                 self.jobs.requeue(job, counts_as_attempt=True)
-            elif request.get("draining") or request.get("leave") or execution.stop:
+            elif request.get("leave") or (execution.carried_after is None and (request.get("draining") or execution.stop)):
                 self.jobs.requeue(job, counts_as_attempt=False)
 
     def has_update(self, session: Session, request: Json) -> bool:
@@ -114,15 +151,20 @@ class Trackers:
         return bool(stops or (session.drain and not session.drain_sent) or self.to_push(request))
 
     def to_push(self, request: Json) -> list[Job]:
+        number = request.get("poll_number", 0)
+        lost = [job for job, execution in self.executions_of(request["identity"]) if execution.id in self.redelivered
+                or (not execution.arrived and (execution.carried_after is None or number > execution.carried_after))]
+        return lost + self.to_dispatch(request)
+
+    def to_dispatch(self, request: Json) -> list[Job]:
         held = self.executions_of(request["identity"])
-        lost = [job for job, execution in held if not execution.arrived or execution.id in self.redelivered]
         session = self.sessions[request["identity"]]
         if request.get("draining") or session.drain:
-            return lost + [job for job in self.jobs.all.values() if job.is_ready() and job.spec.get("misrouted")]
+            return [job for job in self.jobs.all.values() if job.is_ready() and job.spec.get("misrouted")]
         kinds, group = request.get("kinds", []), request.get("node_group")
         eligible = [job for job in self.jobs.all.values() if job.is_ready() and job.spec.get("node_group") == group
-                and (not kinds or job.spec.get("kind") in kinds or job.spec.get("misrouted"))]
-        return lost + eligible[: max(0, request.get("capacity", 1) - len(held))]
+                and not job.spec.get("carried_late") and (not kinds or job.spec.get("kind") in kinds or job.spec.get("misrouted"))]
+        return eligible[: max(0, request.get("capacity", 1) - len(held))]
 
     def pushes(self, request: Json) -> list[Json]:
         messages = []
@@ -149,7 +191,22 @@ class Trackers:
             if job:
                 self.jobs.finish(job, result)
             answers.append({"execution": result["execution"], "outcome": "ACCEPTED" if job else "STALE"})
-        return {"answers": answers}
+        jobs = self.carry(request["identity"]) if request.get("accepts_jobs") else []
+        return {"answers": answers, **({"jobs": jobs} if jobs else {})}
+
+    def carry(self, identity: str) -> list[Json]:
+        """Dispatches jobs for the response to a result. Only such a response gets a job with `carried_late`, even during a drain."""
+        session = self.sessions.get(identity)
+        if not session or session.gone:
+            return []
+        late = [job for job in self.jobs.all.values() if job.is_ready() and job.spec.pop("carried_late", False)]
+        messages = []
+        for job in late or self.to_dispatch(session.poll):
+            if not job.spec.get("at_most_once") and not job.spec.get("misrouted"):
+                execution = self.jobs.dispatch(job, identity)
+                execution.carried_after = session.newest
+                messages.append(push(job, execution))
+        return messages
 
     def report(self, request: Json) -> Json:
         lines = [(log["execution"], log["lines"]) for log in request.get("logs", []) if log.get("lines")]

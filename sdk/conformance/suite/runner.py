@@ -447,6 +447,8 @@ class Runner:
                     cluster.feedback.items[value].is_retried = True
                 case "drain" | "drain_without_leaving":
                     cluster.trackers.sessions[value].drain = {"draining": True, "leave": action == "drain", "reason": "host replacement"}
+                case "reject":
+                    cluster.trackers.rejected.add(value)
                 case "open_session":
                     cluster.trackers.session(value)
                 case "close_session":
