@@ -42,7 +42,9 @@ pub(crate) fn shape_of(path: &str) -> Option<CallShape> {
                     // It is open to viewers for its dry runs, but it may also commit.
                     (_, "ApplyJobs") => Some(CallShape::Short),
                     // Every read may wait, if only for a leader.
-                    (Requirement::Right(Right::See), _) | (_, "Poll" | "Hear") => Some(CallShape::LongPoll),
+                    (Requirement::Right(Right::See), _) | (_, "Poll" | "PollMany" | "Hear") => {
+                        Some(CallShape::LongPoll)
+                    }
                     _ => Some(CallShape::Short),
                 };
                 shapes.insert(format!("/{}/{}", service.full_name(), call.name()), shape);
@@ -101,7 +103,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
         | ("JobClientService", "Listen" | "Hear") => submit,
         (
             "TaskTrackerService",
-            "Session" | "Poll" | "Report" | "Complete" | "Return" | "Emit" | "ReadInputs" | "WriteCheckpoint"
+            "Session" | "Poll" | "PollMany" | "Report" | "Complete" | "Return" | "Emit" | "ReadInputs" | "WriteCheckpoint"
             | "ReadCheckpoints",
         ) => work,
         ("AlarmService", "ListAlarms")

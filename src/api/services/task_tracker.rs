@@ -13,6 +13,7 @@ use raftsman_protocol::pb::task_tracker_service_client::TaskTrackerServiceClient
 use raftsman_protocol::pb::task_tracker_service_server::TaskTrackerService;
 use raftsman_protocol::{PROCESS_HEADER, pb};
 use raftsman_raft::{LEADER_REPLACED, Leader};
+use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -55,12 +56,30 @@ impl TaskTrackerService for TaskTrackerHandler {
             Route::Local(leader) => {
                 let kinds = middleware::allowed_kinds(&self.tracker, &request, &request.get_ref().kinds)?;
                 let poll = pb::PollRequest { kinds, ..request.into_inner() };
-                self.polls.poll(&leader, poll, process).await.map(Response::new)
+                self.polls.poll(&leader, poll, process, &CancellationToken::new()).await.map(Response::new)
             }
             Route::Remote(leader) => {
                 let mut request = peer_calls::forwarded_request(request);
                 request.metadata_mut().insert(PROCESS_HEADER, process.into());
                 Box::pin(leader.wait(client(leader.channel()).poll(request))).await
+            }
+        }
+    }
+
+    async fn poll_many(&self, mut request: Request<pb::PollManyRequest>) -> RpcResult<pb::PollManyResponse> {
+        let process = process_number(&request)?;
+        match self.router.route(&request).await? {
+            Route::Local(leader) => {
+                let mut polls = std::mem::take(&mut request.get_mut().polls);
+                for poll in &mut polls {
+                    poll.kinds = middleware::allowed_kinds(&self.tracker, &request, &poll.kinds)?;
+                }
+                self.polls.poll_many(&leader, polls, process).await.map(Response::new)
+            }
+            Route::Remote(leader) => {
+                let mut request = peer_calls::forwarded_request(request);
+                request.metadata_mut().insert(PROCESS_HEADER, process.into());
+                Box::pin(leader.wait(client(leader.channel()).poll_many(request))).await
             }
         }
     }

@@ -20241,6 +20241,28 @@ pub struct PollResponse {
     #[prost(uint64, tag = "8")]
     pub samples_acknowledged: u64,
 }
+/// Request message for TaskTrackerService.PollMany.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PollManyRequest {
+    /// From 1 to 1,000 polls.
+    #[prost(message, repeated, tag = "1")]
+    pub polls: ::prost::alloc::vec::Vec<PollRequest>,
+}
+/// Response message for TaskTrackerService.PollMany.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PollManyResponse {
+    /// One result for each poll, in request order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<PollResult>,
+}
+/// The result of one poll of a PollMany call.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PollResult {
+    /// If unset, send the same poll with Poll. That applies to a poll that has failed, that has `heartbeat_only` or `leave`,
+    /// or whose jobs would bring those of the call above 64 KiB.
+    #[prost(message, optional, tag = "1")]
+    pub response: ::core::option::Option<PollResponse>,
+}
 /// Reports log lines and progress of running executions.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReportRequest {
@@ -20280,9 +20302,15 @@ pub struct CompleteRequest {
     /// The incarnation id of the TaskTracker process, as sent in PollRequest.
     #[prost(uint64, tag = "3")]
     pub start_number: u64,
-    /// The results, at least one. Resend each result until it is acknowledged.
+    /// The results, at least one unless there are `marks`. Resend each result until it is acknowledged.
     #[prost(message, repeated, tag = "4")]
     pub results: ::prost::alloc::vec::Vec<ExecutionResult>,
+    /// If true, the response may have the TaskTracker's next jobs, which saves a poll.
+    #[prost(bool, tag = "5")]
+    pub accepts_jobs: bool,
+    /// Executions whose runs are to be marked as at most once, as by WriteCheckpoint. Name only one that is about to start.
+    #[prost(uint64, repeated, tag = "6")]
+    pub marks: ::prost::alloc::vec::Vec<u64>,
 }
 /// Acknowledges results that were committed or that arrived too late.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -20290,6 +20318,13 @@ pub struct CompleteResponse {
     /// One acknowledgement for each result, in request order.
     #[prost(message, repeated, tag = "1")]
     pub answers: ::prost::alloc::vec::Vec<CompletedAnswer>,
+    /// With `accepts_jobs`: at most 256 KiB of executions to run, none of which is at most once. Handle them like those of a
+    /// poll, and only while the lease of a poll lasts. Polls deliver them again until one lists them.
+    #[prost(message, repeated, tag = "2")]
+    pub jobs: ::prost::alloc::vec::Vec<JobPush>,
+    /// Those of the `marks` that are committed. Use WriteCheckpoint for the others, which reports the reason.
+    #[prost(uint64, repeated, tag = "3")]
+    pub marked: ::prost::alloc::vec::Vec<u64>,
 }
 /// Returns executions to the cluster. Unless the reason is INTERRUPTED, no attempt is counted.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -20811,6 +20846,31 @@ pub mod task_tracker_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Poll"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
+        /// Sends the polls of several idle TaskTrackers of one process. All of them return as soon as one has something to
+        /// deliver or fails. If the call fails, send each poll with Poll.
+        pub async fn poll_many(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PollManyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PollManyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/PollMany",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "PollMany"));
+            crate::unary::ask(&mut self.inner, req, path).await
+        }
         /// Reports log lines and progress of running executions. For TaskTrackers that use Poll. The call returns when the
         /// lines have been committed or dropped.
         pub async fn report(
@@ -21017,6 +21077,15 @@ pub mod task_tracker_service_server {
             &self,
             request: tonic::Request<super::PollRequest>,
         ) -> impl Future<Output = std::result::Result<tonic::Response<super::PollResponse>, tonic::Status>> + std::marker::Send;
+        /// Sends the polls of several idle TaskTrackers of one process. All of them return as soon as one has something to
+        /// deliver or fails. If the call fails, send each poll with Poll.
+        fn poll_many(
+            &self,
+            request: tonic::Request<super::PollManyRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::PollManyResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Reports log lines and progress of running executions. For TaskTrackers that use Poll. The call returns when the
         /// lines have been committed or dropped.
         fn report(
@@ -21227,6 +21296,51 @@ pub mod task_tracker_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::unary::Method::new(PollSvc(inner));
+                        let codec = crate::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.TaskTrackerService/PollMany" => {
+                    #[allow(non_camel_case_types)]
+                    struct PollManySvc<T: TaskTrackerService>(pub Arc<T>);
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::UnaryService<super::PollManyRequest>
+                    for PollManySvc<T> {
+                        type Response = super::PollManyResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PollManyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TaskTrackerService>::poll_many(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::unary::Method::new(PollManySvc(inner));
                         let codec = crate::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -40,6 +40,8 @@ fn long_calls(job: &str, from_index: u64, identity: &str) -> Vec<(&'static str, 
     let node = json!({ "node_group": "trade", "identity": identity, "start_number": "7" });
     let hello =
         json!({ "node_group": "trade", "identity": format!("{identity}-stream"), "start_number": "7" });
+    let shared =
+        json!({ "node_group": "trade", "identity": format!("{identity}-shared"), "start_number": "7" });
     let mut session = hello.clone();
     session["capacity"] = json!(1);
     let path = |path: &str| Some(path.replace("JOB", job));
@@ -54,6 +56,7 @@ fn long_calls(job: &str, from_index: u64, identity: &str) -> Vec<(&'static str, 
         ),
         ("Digest", json!({ "at_least_index": 1_000_000 }), path("/v1/cluster/digest?at_least_index=1000000")),
         ("Poll", node.clone(), path("/v1/poll")),
+        ("PollMany", json!({ "polls": [shared] }), path("/v1/polls")),
         ("Hear", node, path("/v1/poll-feedback")),
         ("Session", json!({ "hello": session }), None),
         ("Listen", json!({ "hello": hello }), None),
@@ -135,7 +138,7 @@ async fn open_grpc(
 
 async fn open_http(api: &DynamicClient, path: &str, body: &Value, is_stream: bool) -> RemainingOutput {
     let url = format!("{}{path}", api.address);
-    let request = match body.get("identity").or(body.get("ids")) {
+    let request = match body.get("identity").or(body.get("ids")).or(body.get("polls")) {
         Some(_) => http().post(url).header("content-type", "application/json").body(body.to_string()),
         None => http().get(url),
     };
@@ -175,11 +178,11 @@ async fn open_all(
             }
         }
     }
-    // Four pollers, four long-polling listeners, two sessions and one listener's stream.
+    // Eight pollers, four long-polling listeners, two sessions and one listener's stream.
     let user = DynamicClient::new(cluster, leader, token);
     let connected = async || match admin.ok("ListNodes", json!({})).await.to_string().matches(prefix).count()
     {
-        11 => Some(true),
+        15 => Some(true),
         _ => user.is_rejected().await.then_some(false),
     };
     wait::until_async("all callers to connect", connected).await.then_some(open)

@@ -296,6 +296,7 @@ impl ScopeFixture {
             ),
             ("Poll", tasktracker(group, "victim", hello), DENIED),
             ("Poll", tasktracker(group, "new", json!({ "kinds": [kind] })), DENIED),
+            ("PollMany", json!({ "polls": [tasktracker(group, "new", json!({ "kinds": [kind] }))] }), DENIED),
         ]);
         for call in ["Emit", "ReadInputs", "WriteCheckpoint", "ReadCheckpoints"] {
             let claim = |group: &str, name: &str| {

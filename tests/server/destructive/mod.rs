@@ -20,7 +20,7 @@ use fixture::{Fixture, changed, one_shot, periodic};
 const OTHER_CALLS: &str = "OpenClient Resume SelectJobs PreviewCron Hear Poll Report Complete Return CreateToken Init AddNode \
     PromoteNode TransferLeader SetLogLevel SilenceAlarm UnsilenceAlarm TestTarget PauseGroup ResumeGroup DrainTaskTracker \
     UndrainTaskTracker SetSlots Emit ReadInputs CheckSingleSignOn WriteCheckpoint ReadCheckpoints Signal \
-    PauseAllGroups ResumeAllGroups WaitMany";
+    PauseAllGroups ResumeAllGroups WaitMany PollMany";
 
 #[test]
 fn every_call_that_changes_something_is_classified() {

@@ -7,3 +7,4 @@ mod pauses;
 mod polling;
 mod reconnects;
 mod sessions;
+mod shared_calls;

@@ -98,6 +98,7 @@ impl Poller {
             identity: self.request.identity.clone(),
             start_number: self.request.start_number,
             results: vec![result],
+            ..pb::CompleteRequest::default()
         };
         let response =
             self.call_any_node(request, async |mut client, request| client.complete(request).await).await;
@@ -480,6 +481,7 @@ async fn invalid_request_names_fields_by_their_paths_in_that_request() {
         identity: identity.clone(),
         start_number: 7,
         results,
+        ..pb::CompleteRequest::default()
     };
     let nothing = client.complete(complete(Vec::new())).await;
     assert_eq!(fields(nothing.expect_err("the request is rejected")), ["results"]);

@@ -27,7 +27,7 @@ const QUEUED_MESSAGES_MAX: usize = 64;
 /// The maximum number of session messages that one poll produces.
 const MESSAGES_PER_POLL_MAX: usize = 8;
 /// On a slow link, a response of this size can still be in transit when the next heartbeat is due.
-const LARGE_RESPONSE_BYTES: usize = 64 << 10;
+pub(super) const LARGE_RESPONSE_BYTES: usize = 64 << 10;
 
 pub(super) struct SessionBridge {
     send: mpsc::Sender<pb::SessionRequest>,
@@ -37,8 +37,7 @@ pub(super) struct SessionBridge {
     process: u64,
     /// The scope of the token that opened the session. The session's messages are checked against it.
     scope: Scope,
-    /// How long a poll waits for something to deliver.
-    poll_timeout: Duration,
+    heartbeat: Duration,
     /// Whether the newest poll has received a large response.
     is_downloading: Arc<AtomicBool>,
     /// Cancelled when the poller disconnects before its response, or when the token that opened the session
@@ -91,7 +90,7 @@ impl SessionBridge {
             labels: poll.labels.clone(),
             process,
             scope: CallerContext::scope(),
-            poll_timeout: tracker.options().sessions.heartbeat,
+            heartbeat: tracker.options().sessions.heartbeat,
             is_downloading,
             cancelled: CallerContext::cancelled_with_access(),
         };
@@ -123,11 +122,12 @@ impl SessionBridge {
     }
 
     /// Serves one poll. Returns once a quorum has confirmed the leader and either there is something to
-    /// deliver or the wait has timed out.
+    /// deliver or `wait` has ended.
     pub(super) async fn poll(
         &self,
         tracker: &JobTracker,
         poll: &pb::PollRequest,
+        wait: impl Future,
     ) -> Result<pb::PollResponse, SessionEnd> {
         self.wait_with_timeout(PollState::is_attached).await?;
         let Ok(permits) = self.send.try_reserve_many(MESSAGES_PER_POLL_MAX) else {
@@ -163,13 +163,11 @@ impl SessionBridge {
             };
         }
         self.wait_with_timeout(|state| state.is_confirmed(sequence)).await?;
-        // A timeout is not an error: it produces a response without new jobs.
-        let waited = tokio::time::timeout(
-            self.poll_timeout.min(crate::long_poll::WAIT_MAX),
-            self.wait_until(|state| state.should_respond(sequence)),
-        )
-        .await;
-        waited.unwrap_or(Ok(()))?;
+        tokio::select! {
+            biased;
+            ready = self.wait_until(|state| state.should_respond(sequence)) => ready?,
+            _ = wait => {}
+        }
         in_flight.responded = true;
         Ok(self.update(|state| {
             let response = state.response(sequence);
@@ -178,6 +176,16 @@ impl SessionBridge {
             }
             response
         }))
+    }
+
+    /// Keeps new jobs from the waiting poll, so that the response to a result can carry them.
+    pub(super) fn hold_jobs(&self) -> Carrier<'_> {
+        // The poll need not wake up for this.
+        self.state.send_if_modified(|state| {
+            state.add_carrier();
+            false
+        });
+        Carrier(self)
     }
 
     /// Reports results and returns their acknowledgements, or `None` if the session ended before all had
@@ -232,7 +240,7 @@ impl SessionBridge {
 
     /// Like `wait_until`, but with a timeout, for conditions that a leader with a majority meets promptly.
     async fn wait_with_timeout(&self, condition: impl Fn(&PollState) -> bool) -> Result<(), SessionEnd> {
-        let timeout = HEARTBEATS_MISSED * self.poll_timeout;
+        let timeout = HEARTBEATS_MISSED * self.heartbeat;
         tokio::time::timeout(timeout, self.wait_until(condition)).await.unwrap_or_else(|_| {
             let rpc_error =
                 not_leader("this JobTracker could not confirm its leadership with a majority; retry").into();
@@ -253,6 +261,21 @@ fn update<T>(state: &watch::Sender<PollState>, change: impl FnOnce(&mut PollStat
     let mut result = None;
     state.send_modify(|state| result = Some(change(state)));
     result.expect("send_modify runs the closure")
+}
+
+/// A result whose response will carry the next jobs. If it fails, they go to the poll.
+pub(super) struct Carrier<'a>(&'a SessionBridge);
+
+impl Carrier<'_> {
+    pub(super) fn take_jobs(self) -> Vec<pb::JobPush> {
+        self.0.update(PollState::carry)
+    }
+}
+
+impl Drop for Carrier<'_> {
+    fn drop(&mut self) {
+        self.0.update(PollState::remove_carrier);
+    }
 }
 
 /// A poll that has not returned yet.

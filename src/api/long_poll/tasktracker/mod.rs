@@ -5,28 +5,36 @@
 //! so no state here has to survive a leader change: the next poll attaches to the new leader.
 
 mod bridge;
+mod pending_jobs;
 mod sessionless;
 mod state;
 mod streamed;
 #[cfg(test)]
 mod tests;
+mod wait_limit;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use parking_lot::Mutex;
+use prost::Message as _;
 use raftsman_domain::{ExecutionId, FieldError, Identity, NodeGroup};
 use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::leader::LeaderHandle;
 use raftsman_jobtracker::session_messages::FromTracker;
 use raftsman_protocol::pb::session_request::Message;
 use raftsman_protocol::{PROCESS_HEADER, Reason, RpcError, pb};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 use tonic::{Request, Status};
 
-use self::bridge::SessionBridge;
+use self::bridge::{LARGE_RESPONSE_BYTES, SessionBridge};
 use self::state::{EXECUTIONS_PER_CALL_MAX, SessionEnd};
+use self::wait_limit::WaitLimit;
 use crate::auth::tasktracker_scope::TrackerScope;
 use crate::common::handler_support::{invalid_argument, with_commit_timeout};
+use crate::services::workflow::checkpoints;
 use crate::streams::session_messages::{SAMPLES_PER_POLL_MAX, from_tracker};
 
 /// The maximum number of polling TaskTrackers. It matches the number that may be connected, because most poll
@@ -35,6 +43,8 @@ const POLLERS_MAX: usize = 20_000;
 /// The maximum number of sessions that one poll may open. It needs another only if the previous one ended
 /// during the poll.
 const SESSIONS_PER_POLL_MAX: usize = 3;
+/// The maximum number of polls in one call. It bounds the work of one request.
+const POLLS_PER_CALL_MAX: usize = 1_000;
 
 /// Identifies one incarnation of a TaskTracker process.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,19 +68,55 @@ impl TaskTrackerKey {
 pub(crate) struct TaskTrackerPolls {
     tracker: JobTracker,
     bridges: Arc<Mutex<BTreeMap<TaskTrackerKey, Arc<SessionBridge>>>>,
+    wait_limit: WaitLimit,
 }
 
 impl TaskTrackerPolls {
     pub(crate) fn of(tracker: &JobTracker) -> TaskTrackerPolls {
-        TaskTrackerPolls { tracker: tracker.clone(), bridges: Arc::default() }
+        let wait_limit = WaitLimit::new(tracker.options().sessions.heartbeat);
+        TaskTrackerPolls { tracker: tracker.clone(), bridges: Arc::default(), wait_limit }
     }
 
+    /// Serves several polls, and ends the wait of all when the first returns.
+    pub(crate) async fn poll_many(
+        &self,
+        leader: &LeaderHandle,
+        polls: Vec<pb::PollRequest>,
+        process: u64,
+    ) -> Result<pb::PollManyResponse, Status> {
+        if !(1..=POLLS_PER_CALL_MAX).contains(&polls.len()) {
+            let problem = format!("has {} polls; give from 1 to {POLLS_PER_CALL_MAX}", polls.len());
+            return Err(invalid_argument(vec![FieldError::new("polls", problem)]));
+        }
+        let wait_ended = &CancellationToken::new();
+        let serve = |poll: pb::PollRequest| async move {
+            let _ends_the_others = wait_ended.drop_guard_ref();
+            if poll.heartbeat_only || poll.leave {
+                return None;
+            }
+            self.poll(leader, poll, process, wait_ended).await.ok()
+        };
+        // A withheld response counts as lost, so the TaskTracker's own poll gets its jobs.
+        let mut bytes_left = LARGE_RESPONSE_BYTES;
+        let mut fits = |response: &pb::PollResponse| {
+            let bytes = response.jobs.iter().map(|job| job.encoded_len()).sum();
+            bytes_left.checked_sub(bytes).map(|left| bytes_left = left).is_some()
+        };
+        let responses = join_all(polls.into_iter().map(serve)).await.into_iter();
+        let results = responses.map(|response| pb::PollResult { response: response.filter(&mut fits) });
+        Ok(pb::PollManyResponse { results: results.collect() })
+    }
+
+    /// Serves one poll, which waits for something to deliver at most until `wait_ended` is cancelled.
     pub(crate) async fn poll(
         &self,
         leader: &LeaderHandle,
         mut poll: pb::PollRequest,
         process: u64,
+        wait_ended: &CancellationToken,
     ) -> Result<pb::PollResponse, Status> {
+        let deadline = self.wait_limit.deadline(Instant::now(), process);
+        let wait = || tokio::time::timeout_at(deadline, wait_ended.cancelled());
         let (key, _) = self.identify(&poll.node_group, &poll.identity, poll.start_number)?;
         if poll.heartbeat_only && !poll.session_id.is_empty() {
             return with_commit_timeout(streamed::renew_lease(&self.tracker, leader, key, poll.session_id))
@@ -82,13 +128,13 @@ impl TaskTrackerPolls {
                 let text = "the leader has no open session for this TaskTracker; poll without heartbeat_only";
                 return Err(RpcError::not_applied(Reason::SessionUnknown, text).into());
             };
-            return bridge.poll(&self.tracker, &poll).await.map_err(Status::from);
+            return bridge.poll(&self.tracker, &poll, wait()).await.map_err(Status::from);
         }
         check_samples(&poll.samples)?;
         poll.capacity = poll.capacity.max(1);
         for _ in 0..SESSIONS_PER_POLL_MAX {
             let bridge = self.bridge(leader, &key, &poll, process)?;
-            match bridge.poll(&self.tracker, &poll).await {
+            match bridge.poll(&self.tracker, &poll, wait()).await {
                 Ok(response) => return Ok(response),
                 Err(SessionEnd::Ended) => {}
                 Err(SessionEnd::Replaced) if self.has_newer(&key, &bridge) => {}
@@ -124,8 +170,12 @@ impl TaskTrackerPolls {
         complete: pb::CompleteRequest,
     ) -> Result<pb::CompleteResponse, Status> {
         let (key, scope) = self.identify(&complete.node_group, &complete.identity, complete.start_number)?;
-        let mut results = complete.results;
+        let pb::CompleteRequest { mut results, accepts_jobs, marks, .. } = complete;
         check_count("results", results.len())?;
+        check_count("marks", marks.len())?;
+        if results.is_empty() && !marks.is_empty() {
+            return Ok(pb::CompleteResponse { marked: self.mark(&key, marks).await, ..Default::default() });
+        }
         results.iter().try_for_each(|result| check_line_numbers("results.lines.number", &result.lines))?;
         self.fill_run_ids(&mut results);
         let completed = Message::Completed(pb::Completed { results: results.clone(), free_slots: 0 });
@@ -136,8 +186,10 @@ impl TaskTrackerPolls {
         else {
             return Err(invalid_argument(vec![FieldError::new("results", "is empty; give at least one")]));
         };
+        let bridge = self.existing_bridge(&key);
+        let carrier = bridge.as_deref().and_then(|bridge| accepts_jobs.then(|| bridge.hold_jobs()));
         let acks = with_commit_timeout(async {
-            if let Some(bridge) = self.existing_bridge(&key)
+            if let Some(bridge) = &bridge
                 && let Some(acks) = bridge.complete(&results).await
             {
                 return Ok(acks);
@@ -148,7 +200,26 @@ impl TaskTrackerPolls {
             let _dropped = sessionless::store_lines(&self.tracker, &key, lines).await;
             sessionless::complete(&self.tracker, &key, parsed).await
         });
-        Ok(pb::CompleteResponse { answers: acks.await? })
+        // The marks are proposed first, so that the results, which pass through the session, can still join their entry.
+        let (marked, answers) = tokio::join!(biased; self.mark(&key, marks), acks);
+        let answers = answers?;
+        let jobs = carrier.map(|carrier| carrier.take_jobs()).unwrap_or_default();
+        Ok(pb::CompleteResponse { answers, jobs, marked })
+    }
+
+    /// Marks the runs of these executions as at most once, and returns the executions whose marks are committed.
+    async fn mark(&self, key: &TaskTrackerKey, executions: Vec<u64>) -> Vec<u64> {
+        let mark = async |execution| {
+            let request = pb::WriteCheckpointRequest {
+                node_group: key.node_group.to_string(),
+                identity: key.identity.to_string(),
+                execution,
+                operation: Some(pb::write_checkpoint_request::Operation::AtMostOnce(true)),
+                ..pb::WriteCheckpointRequest::default()
+            };
+            checkpoints::write(&self.tracker, request).await.ok().map(|written| written.execution)
+        };
+        join_all(executions.into_iter().map(mark)).await.into_iter().flatten().collect()
     }
 
     pub(crate) async fn return_executions(
@@ -238,7 +309,7 @@ impl TaskTrackerPolls {
 }
 
 /// Returns the number of a poll's process, or 0 if the poll has none.
-pub(crate) fn process_number(poll: &Request<pb::PollRequest>) -> Result<u64, Status> {
+pub(crate) fn process_number<T>(poll: &Request<T>) -> Result<u64, Status> {
     let Some(header) = poll.metadata().get(PROCESS_HEADER) else { return Ok(0) };
     header.to_str().ok().and_then(|text| text.parse().ok()).ok_or_else(|| {
         let problem = "is not an unsigned 64-bit decimal number; draw one random number when the process starts, and send it \

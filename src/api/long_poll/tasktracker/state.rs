@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use prost::Message as _;
 use raftsman_protocol::pb;
 use raftsman_protocol::pb::session_request::Message as ToSession;
 use raftsman_protocol::pb::session_response::Message as FromSession;
@@ -13,13 +12,9 @@ use raftsman_protocol::{Reason, RpcError};
 use raftsman_state_machine::schema::limits::CAPACITY_MAX;
 use tonic::Status;
 
+use super::pending_jobs::PendingJobs;
 use crate::forwarding::leader_location::not_leader;
 
-/// The maximum size of the jobs in one response. One job is always sent, whatever its size.
-///
-/// The next poll waits for the transfer, so without `heartbeat_only`, two consecutive responses must cross a slow link
-/// within one lease.
-const JOBS_BYTES_MAX: usize = 512 << 10;
 /// The maximum number of results, or of executions with log lines, in one call. It equals a TaskTracker's
 /// highest concurrency.
 pub(super) const EXECUTIONS_PER_CALL_MAX: usize = CAPACITY_MAX as usize;
@@ -74,11 +69,10 @@ pub(super) struct PollState {
     draining: bool,
     /// Whether the last poll reported that no slot is free. A hello has no field for this.
     full: bool,
-    /// Pushed jobs that no poll has named yet.
-    jobs: BTreeMap<u64, pb::JobPush>,
-    /// The highest execution that a response has included.
-    sent_up_to: u64,
-    /// Whether the executions after `sent_up_to` go back to the leader, so that none of them may be sent.
+    jobs: PendingJobs,
+    /// The number of results in flight whose responses may carry jobs.
+    carriers: usize,
+    /// Whether the unsent jobs go back to the leader, so that none of them may be sent.
     is_closed: bool,
     /// The sequence number of the poll that began the drain. It returns at once, so that an idle TaskTracker can leave.
     drain_began: Option<u64>,
@@ -152,8 +146,7 @@ impl PollState {
     /// Returns the highest execution that a response has included, and drops all later ones.
     pub(super) fn close(&mut self) -> u64 {
         self.is_closed = true;
-        self.jobs.retain(|execution, _| *execution <= self.sent_up_to);
-        self.sent_up_to
+        self.jobs.drop_unsent()
     }
 
     pub(super) fn accepts_jobs(&self) -> bool {
@@ -182,33 +175,43 @@ impl PollState {
         (self.newest, self.newest_sequence) = (poll.poll_number, self.sequence);
         self.no_wait = self.no_wait_for.take() == Some(poll.poll_number) || poll.no_wait;
         let mut messages = Vec::from_iter(self.new_samples(poll));
-        self.jobs.retain(|execution, _| !named.contains(execution));
+        for &execution in &named {
+            self.jobs.remove(execution);
+        }
         // An at-most-once job that was sent may have started, so a stop order does not return it as unstarted.
-        let is_in_doubt = |execution: u64| execution <= self.sent_up_to && is_at_most_once(execution);
+        let is_in_doubt =
+            |jobs: &PendingJobs, execution| jobs.was_sent(execution) && is_at_most_once(execution);
         for &execution in self.stops.keys() {
-            if is_in_doubt(execution) && self.jobs.remove(&execution).is_some() {
+            if !self.jobs.was_carried(execution)
+                && is_in_doubt(&self.jobs, execution)
+                && self.jobs.remove(execution)
+            {
                 self.status_requested.push(execution);
             }
         }
         let missed = std::mem::take(&mut self.status_requested).into_iter();
-        let missed = missed.filter(|it| !named.contains(it) && !self.jobs.contains_key(it)).map(unknown);
+        let missed = missed.filter(|it| !named.contains(it) && !self.jobs.contains(*it)).map(unknown);
         let missed: Vec<_> = missed.collect();
         if !missed.is_empty() {
             messages.push(ToSession::AskAnswer(pb::AskAnswer { executions: missed }));
         }
         // Return the jobs that the TaskTracker has not received and must no longer start.
         // A draining poll can overtake the start of a job that was sent. If that job is at most once, it is sent again,
-        // so that the TaskTracker itself lists or returns it.
+        // so that the TaskTracker itself lists or returns it. Any poll but the last can overtake a carried job.
         let unwanted = |execution: &u64| {
-            self.stops.contains_key(execution) || (poll.draining || poll.leave) && !is_in_doubt(*execution)
+            if self.jobs.was_carried(*execution) {
+                return poll.leave;
+            }
+            self.stops.contains_key(execution)
+                || (poll.draining || poll.leave) && !is_in_doubt(&self.jobs, *execution)
         };
-        let executions: Vec<u64> = self.jobs.keys().copied().filter(unwanted).collect();
+        let executions: Vec<u64> = self.jobs.executions().filter(unwanted).collect();
         if !executions.is_empty() {
-            executions.iter().for_each(|execution| drop(self.jobs.remove(execution)));
+            self.returned(&executions);
             let reason = pb::ReturnReason::Draining.into();
             messages.push(ToSession::Returned(pb::Returned { executions, reason }));
         }
-        self.stops.retain(|execution, _| running.contains(execution));
+        self.stops.retain(|execution, _| running.contains(execution) || self.jobs.was_carried(*execution));
         if std::mem::replace(&mut self.capacity, poll.capacity) != poll.capacity {
             messages.push(ToSession::Resize(pb::Resize { slots: poll.capacity }));
         }
@@ -257,10 +260,31 @@ impl PollState {
         let undelivered =
             self.stops.values().any(|stop| !stop.delivered) || self.drain.is_some() != self.drain_delivered;
         !self.is_newest(sequence)
-            || !self.jobs.is_empty()
+            || self.jobs.needs_poll(self.count_held())
             || undelivered
             || self.no_wait
             || self.drain_began == Some(sequence)
+    }
+
+    pub(super) fn add_carrier(&mut self) {
+        self.carriers += 1;
+    }
+
+    pub(super) fn remove_carrier(&mut self) {
+        self.carriers -= 1;
+    }
+
+    /// Returns how many jobs wait for the response to a result.
+    fn count_held(&self) -> usize {
+        if self.carriers == 0 || self.draining || self.end_reason.is_some() {
+            return 0;
+        }
+        self.jobs.count_carriable(|execution| self.stops.contains_key(&execution))
+    }
+
+    /// Returns the jobs for the response to a result.
+    pub(super) fn carry(&mut self) -> Vec<pb::JobPush> {
+        self.jobs.carry(self.count_held(), self.newest_sequence)
     }
 
     pub(super) fn is_newest(&self, sequence: u64) -> bool {
@@ -271,16 +295,7 @@ impl PollState {
     pub(super) fn response(&mut self, sequence: u64) -> pb::PollResponse {
         let mut jobs = Vec::new();
         if self.is_newest(sequence) {
-            let mut bytes = 0;
-            let fits = |job: &&pb::JobPush| {
-                bytes += job.encoded_len();
-                bytes <= JOBS_BYTES_MAX
-            };
-            jobs.extend(self.jobs.values().take_while(fits).cloned());
-            if jobs.is_empty() {
-                jobs.extend(self.jobs.values().next().cloned());
-            }
-            self.sent_up_to = self.sent_up_to.max(jobs.last().map_or(0, |job| job.execution));
+            jobs = self.jobs.take_for_poll(sequence, |execution| self.stops.contains_key(&execution));
             self.stops.values_mut().for_each(|stop| stop.delivered = true);
             self.drain_delivered = self.drain.is_some();
         }
@@ -310,7 +325,9 @@ impl PollState {
 
     /// Removes jobs that the TaskTracker has returned.
     pub(super) fn returned(&mut self, executions: &[u64]) {
-        executions.iter().for_each(|execution| drop(self.jobs.remove(execution)));
+        for &execution in executions {
+            self.jobs.remove(execution);
+        }
     }
 
     pub(super) fn receive(&mut self, message: FromSession) {
@@ -318,12 +335,10 @@ impl PollState {
             FromSession::Welcome(welcome) => self.welcome = welcome,
             FromSession::Refused(rejected) => self.end(session_end_for(rejected)),
             FromSession::Push(_) if self.is_closed => {}
-            FromSession::Push(push) => {
-                self.jobs.extend(push.jobs.into_iter().map(|job| (job.execution, job)));
-            }
+            FromSession::Push(push) => push.jobs.into_iter().for_each(|job| self.jobs.add(job)),
             FromSession::CompletedAck(ack) => {
                 for result_ack in ack.answers {
-                    self.jobs.remove(&result_ack.execution);
+                    self.jobs.remove(result_ack.execution);
                     self.completed.add(result_ack.execution, result_ack);
                 }
             }

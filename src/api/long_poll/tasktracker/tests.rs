@@ -297,3 +297,85 @@ fn repeated_samples_reach_the_session_once_and_before_it_leaves() {
     let last = pb::PollRequest { samples: samples(&[2, 3]), leave: true, ..poll(3, &[]) };
     assert_eq!(send_poll(&mut state, &last).1[0], message(&[3]));
 }
+
+/// Returns a state whose first poll is waiting, after a result has carried job 7.
+fn after_carrying() -> (PollState, u64) {
+    let mut state = PollState::new(&poll(1, &[]));
+    let (waiting, _) = send_poll(&mut state, &poll(1, &[]));
+    state.add_carrier();
+    state.receive(push(&[7]));
+    assert!(!state.should_respond(waiting), "the job waits for the result's response");
+    assert_eq!(carried(&mut state), [7]);
+    state.remove_carrier();
+    (state, waiting)
+}
+
+fn carried(state: &mut PollState) -> Vec<u64> {
+    state.carry().iter().map(|job| job.execution).collect()
+}
+
+#[test]
+fn carried_job_is_delivered_again_until_a_poll_lists_it() {
+    let (mut state, waiting) = after_carrying();
+    assert!(!state.should_respond(waiting));
+    assert_eq!(jobs(&state.response(waiting)), [0; 0]);
+    let (next, _) = send_poll(&mut state, &poll(2, &[]));
+    assert!(!state.should_respond(next), "the poll may only have overtaken the job");
+    assert_eq!(jobs(&state.response(next)), [7]);
+    let (listing, _) = send_poll(&mut state, &poll(3, &[7]));
+    assert_eq!(jobs(&state.response(listing)), [0; 0]);
+}
+
+#[test]
+fn poll_gets_the_held_jobs_of_a_failed_result() {
+    let (mut state, waiting) = after_carrying();
+    state.add_carrier();
+    state.receive(push(&[8]));
+    state.remove_carrier();
+    assert!(state.should_respond(waiting));
+    assert_eq!(jobs(&state.response(waiting)), [8]);
+}
+
+#[test]
+fn at_most_once_large_and_stopped_jobs_come_only_by_poll() {
+    let at_most_once = pb::JobPush { execution: 9, at_most_once: Some(true), ..pb::JobPush::default() };
+    let large = pb::JobPush { execution: 9, payload: vec![0; 256 << 10].into(), ..pb::JobPush::default() };
+    let only = |job| FromSession::Push(pb::Push { jobs: vec![job] });
+    for messages in [vec![only(at_most_once)], vec![only(large)], vec![push(&[9]), stop(9)]] {
+        let (mut state, waiting) = after_carrying();
+        state.add_carrier();
+        state.receive(push(&[8]));
+        messages.into_iter().for_each(|message| state.receive(message));
+        state.receive(push(&[10]));
+        assert!(state.should_respond(waiting));
+        assert_eq!(carried(&mut state), [8]);
+        assert_eq!(jobs(&state.response(waiting)), [9, 10]);
+    }
+}
+
+#[test]
+fn carried_job_that_is_stopped_is_not_returned_as_unstarted() {
+    let (mut state, _) = after_carrying();
+    state.receive(stop(7));
+    let (overtaking, messages) = send_poll(&mut state, &poll(2, &[]));
+    assert_eq!(messages, []);
+    assert!(state.should_respond(overtaking));
+    let response = state.response(overtaking);
+    assert_eq!((jobs(&response), stops(&response)), (vec![7], vec![7]));
+}
+
+#[test]
+fn carried_job_outlasts_a_draining_poll_but_not_the_last_one() {
+    let (mut state, _) = after_carrying();
+    let is_return = |message: &ToSession| matches!(message, ToSession::Returned(it) if it.executions == [7]);
+    let (draining, messages) = send_poll(&mut state, &pb::PollRequest { draining: true, ..poll(2, &[]) });
+    assert!(!messages.iter().any(is_return));
+    state.add_carrier();
+    state.receive(push(&[8]));
+    assert_eq!(carried(&mut state), [0; 0], "a draining TaskTracker gets no jobs with its results");
+    assert_eq!(jobs(&state.response(draining)), [7, 8]);
+    state.returned(&[8]);
+    let (_, messages) =
+        send_poll(&mut state, &pb::PollRequest { draining: true, leave: true, ..poll(3, &[]) });
+    assert!(messages.iter().any(is_return));
+}
