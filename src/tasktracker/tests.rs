@@ -181,6 +181,13 @@ impl TaskTrackerService for FakeTrackerService {
         Err(Status::unimplemented("the SDK has a stream"))
     }
 
+    async fn poll_many(
+        &self,
+        _: Request<pb::PollManyRequest>,
+    ) -> Result<Response<pb::PollManyResponse>, Status> {
+        Err(Status::unimplemented("the SDK has a stream"))
+    }
+
     async fn report(&self, _: Request<pb::ReportRequest>) -> Result<Response<pb::ReportResponse>, Status> {
         Err(Status::unimplemented("the SDK has a stream"))
     }

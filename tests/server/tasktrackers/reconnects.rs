@@ -62,6 +62,10 @@ impl TaskTrackerService for RecreatedCluster {
         Err(Status::unimplemented("poll"))
     }
 
+    async fn poll_many(&self, _: Request<pb::PollManyRequest>) -> Reply<pb::PollManyResponse> {
+        Err(Status::unimplemented("poll_many"))
+    }
+
     async fn report(&self, _: Request<pb::ReportRequest>) -> Reply<pb::ReportResponse> {
         Err(Status::unimplemented("report"))
     }
