@@ -242,6 +242,30 @@ def test_a_task_starts_after_the_responses_to_its_mark_were_lost(site):
     assert (site.ended(result.id)["state"], site.starts("limited")) == ("SUCCEEDED", 1)
 
 
+def test_a_task_beside_another_is_marked_in_the_request_for_results_and_a_prefetched_one_is_not(site):
+    site.configure(BROKEN_LINK)
+    worker = site.worker()
+    first = site.start_held(early, "first")
+    (site.folder / "lose-requests").write_text("/checkpoints/write")
+    second, prefetched = site.start_held(early, "second"), early.delay("prefetched")
+    site.wait_for_state(prefetched.id, "EXECUTING")
+    site.kill(worker)
+    site.worker(name="w2")
+    assert [site.ended(result.id)["state"] for result in (first, second, prefetched)] == ["DEAD", "DEAD", "SUCCEEDED"]
+    assert [site.starts(name) for name in ("first", "second", "prefetched")] == [1, 1, 1]
+
+
+def test_a_task_beside_another_marks_itself_if_the_shared_request_fails(site):
+    site.configure(BROKEN_LINK)
+    site.worker()
+    site.start_held(early, "first")
+    (site.folder / "lose-responses").write_text("/complete")
+    second = site.start_held(early, "second")
+    (site.folder / "lose-responses").unlink()
+    site.release("second")
+    assert (site.ended(second.id)["state"], site.starts("second")) == ("SUCCEEDED", 1)
+
+
 @pytest.mark.parametrize("has_other_worker", [False, True])
 def test_a_member_that_loses_its_lease_sends_the_body_once(site, has_other_worker):
     site.configure(BROKEN_LINK)

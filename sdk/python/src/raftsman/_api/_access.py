@@ -79,6 +79,8 @@ class Dialer:
         self._ca, self._cert, self._key, self._token_file = (
             file and str(Path(file).absolute()) for file in (self._ca, self._cert, self._key, self._token_file)
         )
+        #: Equal for dialers that reach the same JobTrackers with the same credentials.
+        self.settings = (*self.addresses, self._mode, self._ca, self._cert, self._key, self._token, self._token_file)
         self._cached_context: tuple[object, ssl.SSLContext] | None = None
         self._context_lock = threading.Lock()
         try:  # Read the token and TLS files once now, so that a wrong path fails early.

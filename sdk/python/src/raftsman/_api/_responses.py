@@ -72,6 +72,9 @@ def is_complete(request: Request, value: dict[str, Any]) -> bool:
     route = request.target[len("/v1/") :].partition("?")[0]
     if route == "complete":
         return _has_one_outcome_each(value.get("answers"), (request.body or {})["results"])
+    if route == "polls" and request.body:
+        results = value.get("results")
+        return isinstance(results, list) and len(results) == len(request.body["polls"]) and all(map(_is_poll_result, results))
     if route == "jobs/batch" and request.body:
         return _has_one_outcome_each(value.get("results"), request.body["jobs"])
     if route == "schedules" and request.body:
@@ -141,6 +144,11 @@ def _has_one_outcome_each(outcomes: Any, sent: list[Any]) -> bool:
     if not isinstance(outcomes, list) or len(outcomes) != len(sent):
         return False
     return all(isinstance(item, dict) and "outcome" in item for item in outcomes)
+
+
+def _is_poll_result(result: Any) -> bool:
+    response = result.get("response") if isinstance(result, dict) else False
+    return response is None or (isinstance(response, dict) and "stop_working_after" in response)
 
 
 def _required_field(method: str, route: str) -> str:

@@ -135,7 +135,7 @@ class Retries:
         self._index, self._attempts = self._router.current, self._attempts + 1
         size, upload = len(body or b""), 0.0
         # A poll gets no extra time, because it must try another connection within the lease.
-        if size > SMALL_BYTES_MAX and self._request.target != "/v1/poll":
+        if size > SMALL_BYTES_MAX and self._request.target not in ("/v1/poll", "/v1/polls"):
             upload = _UPLOAD_TIME * 2 ** min(self.timeouts, _UPLOAD_DOUBLINGS_MAX)
             upload += min(size // _UPLOAD_BYTES_PER_SECOND, _TRANSFER_SECONDS_MAX)
         return self._router.addresses[self._index], Timeouts(self._request.attempt_timeout, upload, self.deadline)

@@ -7,7 +7,7 @@ import urllib.parse
 from typing import Any, NamedTuple
 
 from .._support._ids import process_number
-from ..errors import Rejected
+from ..errors import RaftsmanError, Rejected
 from ._access import Access, ConnectionSetupError
 from ._batching import Batcher
 from ._connection import Connection, Timeouts
@@ -64,6 +64,15 @@ class Transport:
             abort = abort or threading.Event()
             if any(map(abort.wait, pauses)):
                 raise RequestAborted
+
+    def try_once(self, request: Request) -> Response | None:
+        """Makes one attempt, for a caller that has another way to send the content. Returns `None` after any failure."""
+        no_retries = threading.Event()
+        no_retries.set()
+        try:
+            return self.send(request, None, no_retries)
+        except RaftsmanError, RequestAborted:
+            return None
 
     def fetch(self, request: Request, timeout: float | None) -> dict[str, Any]:
         """Like `send`, for the requests of a client. It returns the body, and merges concurrent submits and waits."""
@@ -186,7 +195,7 @@ def _close_interrupted(connection: Connection, request: Request) -> None:
 def long_poll(route: str, body: dict[str, Any], *, has_connected: bool) -> Request:
     """Returns the poll of a TaskTracker or listener."""
     sender = Sender.CONNECTED if has_connected else Sender.CONNECTING
-    number = process_number() if route == "poll" else 0
+    number = process_number() if route in ("poll", "polls") else 0
     return Request("POST", f"/v1/{route}", body, attempt_timeout=LONG_POLL_TIMEOUT, sender=sender, process_number=number)
 
 

@@ -29,6 +29,8 @@ _LOG_BATCH_DELAY = 0.1
 #: The API limits a request to 4 MiB. This leaves room for JSON escaping.
 _CALL_CHARS_MAX = 1 << 20
 _CALL_EXECUTIONS_MAX = 1_000
+#: How long, in seconds, results wait for an at-most-once mark that is about to be requested.
+_MARK_DELAY = 0.002
 #: The limit for each text of an error's origin, until a poll reports the cluster's.
 _ORIGIN_BYTES_MAX = 256
 #: The range, in seconds, of the exponential backoff of a postponed batch.
@@ -50,6 +52,13 @@ class _Batch(NamedTuple):
     lines_max: int | None = None
 
 
+class _Mark(NamedTuple):
+    execution: str
+    #: The monotonic time after which the job has stopped waiting, so that the mark must not be sent.
+    deadline: float
+    on_done: Callable[[bool], None]
+
+
 class Reporter:
     """The outbox of a session. The `changed` condition guards both this state and the session's."""
 
@@ -63,6 +72,12 @@ class Reporter:
         self.returning: dict[str, str] = {}
         #: Is called under `changed` with each result that the cluster has not ignored.
         self.on_accepted: Callable[[dict[str, Any]], None] = lambda _: None
+        #: Whether results ask for the next jobs, and the receiver of those jobs.
+        self.accepts_jobs: Callable[[], bool] = lambda: False
+        self.on_jobs: Callable[[list[dict[str, Any]]], None] = lambda _: None
+        #: The at-most-once marks for the next request, and the executions whose marks are expected soon.
+        self._marks: list[_Mark] = []
+        self._expected_marks: set[str] = set()
         #: When each unacknowledged result was queued, oldest first.
         self._queued_at: dict[str, float] = {}
         #: Executions with a new result or return.
@@ -113,6 +128,18 @@ class Reporter:
         self._unsent.append(execution)
         self._changed.notify_all()
 
+    def expect_mark(self, execution: str) -> None:
+        """Makes the next results wait briefly for a call of `queue_mark`."""
+        with self._changed:
+            self._expected_marks.add(execution)
+
+    def queue_mark(self, execution: str, deadline: float, on_done: Callable[[bool], None]) -> None:
+        """Marks a run as at most once in the next request with results. `on_done` receives whether that was confirmed."""
+        with self._changed:
+            self._marks.append(_Mark(execution, deadline, on_done))
+            self._expected_marks.discard(execution)
+            self._changed.notify_all()
+
     def oldest_result_age(self) -> float:
         """Returns for how many seconds the oldest result has been unacknowledged, or 0 if there is none."""
         with self._changed:
@@ -140,7 +167,7 @@ class Reporter:
 
     def _is_urgent(self) -> bool:
         """Whether there is work that must not wait for the log batching delay."""
-        return bool(self._unsent or self._closed.is_set())
+        return bool(self._unsent or self._marks or self._closed.is_set())
 
     def _flush(self) -> None:
         """Sends what is new, and then at most one postponed batch."""
@@ -149,9 +176,13 @@ class Reporter:
             timeout = None if retry_at is None else retry_at - time.monotonic()
             if self._changed.wait_for(lambda: self._dirty or self._is_urgent(), timeout):
                 self._changed.wait_for(self._is_urgent, _LOG_BATCH_DELAY)
+            if not self._changed.wait_for(lambda: self._marks or not self._expected_marks, _MARK_DELAY):
+                self._expected_marks.clear()
             executions = [item for item in dict.fromkeys([*self._unsent, *self._dirty]) if item not in self._postponed]
             self._unsent, self._dirty = [], set()
         self._deliver(_Batch(0.0, executions))
+        if self._marks and not self._unsent:
+            self._send_marks({"results": []})
         if retry_at is not None and time.monotonic() >= retry_at and not self._closed.is_set():
             batch = heapq.heappop(self._retries)
             self._postponed.difference_update(batch.executions)
@@ -250,7 +281,7 @@ class Reporter:
 
     def _complete(self, results: list[dict[str, Any]]) -> None:
         results = [limit_origin(result, self._origin_bytes_max) for result in results]
-        response = self._send("complete", results=results)
+        response = self._send_results(results)
         if response is None and any("lines" in result for result in results):  # The lines may be what was rejected.
             self._deliver(_Batch(0.0, [result["execution"] for result in results], _BACKOFF_MIN))
             return
@@ -276,6 +307,28 @@ class Reporter:
         if self._fail_store:
             for result in results:
                 self._fail_store.remove(result["execution"])
+
+    def _send_results(self, results: list[dict[str, Any]]) -> dict[str, Any] | None:
+        """Sends the waiting marks too, and passes on the jobs in the response."""
+        fields = {"results": results, **({"accepts_jobs": True} if self.accepts_jobs() else {})}
+        response = self._send_marks(fields) or self._send("complete", **fields)
+        if response and response.get("jobs"):
+            self.on_jobs(response["jobs"])
+        return response
+
+    def _send_marks(self, fields: dict[str, Any]) -> dict[str, Any] | None:
+        """Makes a single attempt, because a late mark would end a run that its job has given back in the meantime."""
+        with self._changed:
+            marks, self._marks = self._marks, []
+        response: dict[str, Any] | None = None
+        if awaited := [mark.execution for mark in marks if time.monotonic() < mark.deadline]:
+            request = Request(
+                "POST", "/v1/complete", {**self._identity_fields, **fields, "marks": awaited}, sender=Sender.CONNECTED
+            )
+            response = sent.value if (sent := self._transport.try_once(request)) else None
+        for mark in marks:
+            mark.on_done(mark.execution in (response or {}).get("marked", []))
+        return response
 
     def _send(self, route: str, **fields: Any) -> dict[str, Any] | None:
         """Returns `None` if the cluster rejects the content. Raises `Undelivered` or `Rejected` if it must be sent again."""

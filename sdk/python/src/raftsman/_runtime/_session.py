@@ -15,6 +15,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from .._api._heartbeats import PollHeartbeats
+from .._api._shared_polls import SharedPolls
 from .._api._transport import RequestAborted, Response, Transport, long_poll
 from .._encoding._time_format import parse_duration
 from .._support._throttled_log import ThrottledLog
@@ -97,11 +98,17 @@ class Session:
         self._poll_number, self._sent_offer, self._sent_draining = 0, concurrency, False
         #: The newest poll, until its wait has been ended.
         self._waiting_poll: dict[str, Any] | None = None
+        self._shared_polls = SharedPolls.of(transport)
+        #: The number of the last poll that returned without jobs. The next one may share a request.
+        self._idle_poll_number = -1
+        #: The concurrency that the cluster has confirmed, which an operator may have set.
+        self._granted_slots = concurrency
         self._reporter = Reporter(transport, self._identity_fields, fail_store, self._changed)
         self._fail_store, self._samples = fail_store, Samples(self._gauges)
         self._running: dict[str, Execution] = {}
         self._attempts = Attempts()
         self._reporter.on_accepted = self._attempts.forget
+        self._reporter.accepts_jobs, self._reporter.on_jobs = self._asks_for_jobs, self._accept_carried
         #: Those of the running executions that depend on an earlier attempt of their run, and have not started.
         self._waiting: list[tuple[Execution, JobFunction]] = []
         #: Executions that are still running although the cluster no longer counts them.
@@ -139,7 +146,8 @@ class Session:
         for thread in threads:
             thread.start()
         try:
-            self._run_essential(self._poll_until_closed)
+            with self._shared_polls.membership():
+                self._run_essential(self._poll_until_closed)
         finally:
             self._close()
             self._stop_remaining()
@@ -215,7 +223,7 @@ class Session:
         abort = threading.Event()
         while body := self._next_poll(abort):
             try:
-                response = self._send_poll(body, abort)
+                response = self._send_shared_poll(body) or self._send_poll(body, abort)
             except RequestAborted:
                 response = None
             if response and body["leave"]:
@@ -294,6 +302,12 @@ class Session:
             return True
         return self._group is not None and self._group.offer != self._sent_offer and not self._draining
 
+    def _send_shared_poll(self, body: dict[str, Any]) -> Response | None:
+        """Only an idle session shares. A busy one would end the others' waits, and its lease must not depend on them."""
+        if body["poll_number"] != self._idle_poll_number + 1 or body["running"] or body["owed"] or body["draining"]:
+            return None
+        return self._shared_polls.send(self._transport, body)
+
     def _send_poll(self, body: dict[str, Any], abort: threading.Event) -> Response:
         """Retries the same poll until it succeeds. If the identity is in use, waits for the previous holder to go offline."""
         retry_until = float("inf")
@@ -342,10 +356,11 @@ class Session:
             self._processes.stalled_after = self._lease
         if is_newest:
             self._is_drained_by_operator = bool(response.get("drain", {}).get("draining"))
+            self._granted_slots = int(response.get("slots") or self._concurrency)
+            self._idle_poll_number = -1 if response.get("jobs") else self._poll_number
         # A newer poll has told the cluster that these jobs have not arrived. It delivers them again or takes them back.
-        if is_newest and time.monotonic() < self._lease_until and not self._closed.is_set():
-            for job in response.get("jobs", []):
-                self._accept(job, int(response.get("slots") or self._concurrency))
+        if is_newest:
+            self._accept_all(response.get("jobs", []))
         for stop_request in response.get("stop", []):
             execution = self._running.get(stop_request["execution"])
             if execution:
@@ -358,7 +373,24 @@ class Session:
         self._error_max = limits.get("error_bytes_max") or self._error_max
         self._lines_max = limits.get("biz_log_bytes_max") or self._lines_max
 
-    def _accept(self, push: dict[str, Any], concurrency: int) -> None:
+    def _has_lease(self) -> bool:
+        return time.monotonic() < self._lease_until and not self._closed.is_set()
+
+    def _asks_for_jobs(self) -> bool:
+        return self.connected.is_set() and self._has_lease() and not self._draining
+
+    def _accept_carried(self, jobs: list[dict[str, Any]]) -> None:
+        """Takes the jobs in the response to a result."""
+        with self._changed:
+            self._accept_all(jobs)
+
+    def _accept_all(self, jobs: list[dict[str, Any]]) -> None:
+        """Without a lease, the cluster may have given the jobs to another worker."""
+        if self._has_lease():
+            for job in jobs:
+                self._accept(job)
+
+    def _accept(self, push: dict[str, Any]) -> None:
         """Starts an execution or returns it to the cluster. A redelivered execution is not started again."""
         execution = push["execution"]
         if execution in self._running or execution in self._reporter.unacknowledged or execution in self._reporter.returning:
@@ -372,7 +404,7 @@ class Session:
             self._return_execution(execution, "UNKNOWN_KIND")
         elif self._draining:
             self._return_execution(execution, "DRAINING")
-        elif not self._acquire_slot(execution, concurrency):
+        elif not self._acquire_slot(execution, self._granted_slots):
             self._return_execution(execution, "NO_SLOT")
         else:
             self._start(push, function)

@@ -179,7 +179,7 @@ class QueueSession(Session):
             drain_timeout=float("inf"),
             has_fixed_identity=False,
         )
-        self.lock, self.identity = self._changed, self._identity_fields
+        self.lock, self.identity, self.reporter = self._changed, self._identity_fields, self._reporter
 
     def run(self) -> None:
         """Polls until the session has drained or failed."""
@@ -206,6 +206,12 @@ class QueueSession(Session):
         """Returns the deliveries that have not ended."""
         with self.lock:
             return [execution for execution in self._running.values() if isinstance(execution, Delivery)]
+
+    def has_other_work(self, delivery: Delivery) -> bool:
+        """Whether another task has started, or a result is still on its way."""
+        return bool(self.reporter.unacknowledged) or any(
+            other.is_started and other is not delivery for other in self.deliveries()
+        )
 
     def _usable_slots(self) -> int:
         return self._capacity()

@@ -7,6 +7,7 @@ import itertools
 import mmap
 import os
 import sys
+import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
@@ -29,6 +30,7 @@ from .._internals import (
     watch_unraised_retries,
     wrap_chord_counts,
 )
+from . import _shared_marks
 from ._monitors import start_check_in
 from ._publish_signals import send_publish_signals
 from ._task_log import start_capture, stop_capture
@@ -49,6 +51,8 @@ class Start(NamedTuple):
     claim: dict[str, str]
     run_id: str
     needs_mark: bool
+    #: Whether to ask the main process for the mark first.
+    shares_mark: bool
     captures_all_loggers: bool
     #: The headers of a schedule's occurrence, if its publish signals are to be sent.
     published_headers: dict[str, Any] | None
@@ -99,7 +103,7 @@ def run_task(start: Start, celery_id: str, trace: Callable[..., Any], *arguments
             if start.published_headers:
                 send_publish_signals(functools.partial(_call_checkpoints, start), start.published_headers, arguments)
             if start.needs_mark:
-                _call_checkpoints(start, "write", {"at_most_once": True})
+                _mark(start)
             if start.schedule:
                 start_check_in(start.schedule, arguments[2])
             report.traced = trace(*arguments)
@@ -116,6 +120,16 @@ def run_task(start: Start, celery_id: str, trace: Callable[..., Any], *arguments
     log_buffer.close()
     report.lines = log_buffer.pending()[0]
     return report
+
+
+def _mark(start: Start) -> None:
+    began = time.monotonic()
+    try:
+        if start.shares_mark and _shared_marks.ask(start.claim, start.timeout / 2):
+            return
+    except SoftTimeLimitExceeded as error:
+        raise _Unconfirmed(repr(error)) from error
+    _call_checkpoints(start._replace(timeout=start.timeout - (time.monotonic() - began)), "write", {"at_most_once": True})
 
 
 def _call_checkpoints(start: Start, operation: str, fields: dict[str, Any]) -> dict[str, Any]:

@@ -22,7 +22,7 @@ from .._broker._transport import Transport
 from .._cluster import SCHEME, Cluster, cluster_at
 from .._messages import gate_of
 from .._options import options_of
-from . import _checks
+from . import _checks, _shared_marks
 from ._cancellations import CancellationWatch, register_task
 from ._task_run import TaskRun
 
@@ -57,6 +57,7 @@ class RaftsmanSettings(bootsteps.Step):
         if _has_gates(worker.app):
             worker.prefetch_multiplier = 1  # A gate admits a task at its dispatch, so it must start then.
         register_task(worker.app)
+        _shared_marks.open_channel()
         _internals.guard_django_chord_counts()
         _internals.enable_mingle(SCHEME)
 

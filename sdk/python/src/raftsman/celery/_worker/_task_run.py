@@ -32,6 +32,7 @@ from .._internals import (
 )
 from .._messages import first_run_id, is_hidden
 from .._options import Options
+from . import _shared_marks
 from ._cancellations import TASK_NAME
 from ._child import Report, Start, is_counted, run_task
 from ._chords import retry_problem
@@ -87,6 +88,7 @@ class TaskRun:
             self._delivery.claim,
             self._delivery.run_id,
             needs_mark=not request.task.acks_late,
+            shares_mark=not request.task.acks_late and _shared_marks.offer(self._delivery),
             captures_all_loggers=self._options.capture_logs,
             published_headers=request.message.headers if sends_signals else None,
             schedule=self._delivery.push.get("task_id") if is_occurrence else None,
