@@ -8,7 +8,7 @@ use std::io::Write as _;
 
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{Arg, ArgAction, ArgMatches, Command, Error, FromArgMatches as _};
+use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory as _, Error, FromArgMatches as _};
 use raftsman_domain::{FieldError, nearest_name, redact_tokens};
 
 use super::failure::Failure;
@@ -54,9 +54,12 @@ pub(crate) struct Invocation<'a> {
 /// # Errors
 /// Each selector that is empty.
 pub(crate) fn parse() -> Result<Cli, Failure> {
-    let mut definition = command();
+    // Laying out the help costs more than parsing, so only a command line that ends in a message gets it.
+    let mut definition = Cli::command();
     let ScannedArgs { words, subcommands } = scan(&definition, std::env::args_os());
-    let matches = definition.try_get_matches_from_mut(&words).unwrap_or_else(|error| exit(error, &words));
+    let matches =
+        definition.try_get_matches_from_mut(&words).or_else(|_| command().try_get_matches_from(&words));
+    let matches = matches.unwrap_or_else(|error| exit(error, &words));
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit(error, &words));
     let invocation = Invocation::of(&definition, &matches);
     invocation.check_selectors()?;

@@ -87,6 +87,17 @@ pub(crate) fn to_json<Printed: Record>(record: &Printed) -> JsonObject {
     in_cli_shape(&message, write(&message))
 }
 
+/// A message that is converted by [`to_json`] only if it is printed as JSON. The first conversion loads the protocol's
+/// descriptors, which takes longer than the rest of a short command.
+#[derive(Debug)]
+pub(crate) struct LazyJson<'a, Printed>(pub(crate) &'a Printed);
+
+impl<Printed: Record> Serialize for LazyJson<'_, Printed> {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        to_json(self.0).serialize(serializer)
+    }
+}
+
 /// Formats a time as `2031-04-05T06:07:08.009Z`, or as an empty string if it is absent or out of range.
 pub(crate) fn time(at: Option<prost_types::Timestamp>) -> String {
     timestamp(at).map(|at| at.to_string()).unwrap_or_default()

@@ -51,7 +51,7 @@ use raftsman_protocol::{display_message, pb};
 
 use super::GlobalOptions;
 use super::common::failure::CommandResult;
-use super::common::json::{self, JsonObject};
+use super::common::json::{self, JsonObject, LazyJson};
 use super::common::output::{Column, Row, column, wide};
 use super::job_files;
 use failure_report::{error_cell, has_failed};
@@ -160,7 +160,7 @@ const JOB_COLUMNS: [Column; 16] = [
 /// `job get` prints the input and the error below its table.
 const SINGLE_JOB_COLUMNS: &[Column] = JOB_COLUMNS.split_at(JOB_COLUMNS.len() - 2).0;
 
-fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
+fn job_row(job: &pb::StoredJob) -> Row<LazyJson<'_, pb::StoredJob>> {
     let spec = job.spec.clone().unwrap_or_default();
     let counts = job.counts.unwrap_or_default();
     let ended = counts.succeeded + counts.failed + counts.dead + counts.skipped + counts.cancelled;
@@ -192,7 +192,7 @@ fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
             job.input_preview.clone(),
             failure_cell(job.run.as_ref()),
         ],
-        json: json::to_json(job),
+        json: LazyJson(job),
     }
 }
 

@@ -10,7 +10,7 @@ use self::count_by::{CountField, JobCounts};
 use super::super::GlobalOptions;
 use super::super::common::connect::jobs;
 use super::super::common::failure::{CommandResult, Failure};
-use super::super::common::json::{self, JsonObject};
+use super::super::common::json::{self, LazyJson};
 use super::super::common::output::row_spool::RowSpool;
 use super::super::common::output::{Column, Format, Row, Shape, column, print_stderr, wide, write_raw};
 use super::super::common::pagination::{Limit, page_size, wants_more};
@@ -522,7 +522,7 @@ const ENTRY_COLUMNS: [Column; 15] = [
 
 /// Builds a row for a queue of runs. An occurrence that has no run yet uses its job's id. `now` is the
 /// cluster time.
-fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<JsonObject> {
+fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<LazyJson<'_, pb::StoredJob>> {
     let spec = job.spec.clone().unwrap_or_default();
     let run = job.run.clone().unwrap_or_default();
     let attempt = run.attempts.last().cloned().unwrap_or_default();
@@ -549,7 +549,7 @@ fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Js
             job.input_preview.clone(),
             failure_cell(job.run.as_ref()),
         ],
-        json: json::to_json(job),
+        json: LazyJson(job),
     }
 }
 
