@@ -1,6 +1,6 @@
 """The application and its client. The environment names the broker, and the current folder has the file of shared counters.
 
-As a program, it takes the number of tasks, the worker's pid and the broker's pids, and prints its figures as JSON.
+As a program, it takes the broker's name, the number of tasks, the worker's pid and the broker's pids, and prints its figures as JSON.
 """
 
 import json
@@ -16,10 +16,11 @@ from typing import Any
 
 import raftsman.celery
 from celery import Celery, group
+from python_harness.replica_wait import wait_for_replica_after_pushes
 from python_harness.usage import tree_cpu_seconds
 from python_kit import wait_until
 
-from . import COUNTERS_FILE, GROUP_SIZE, PROCESSES
+from . import COUNTERS_FILE, GROUP_SIZE, PROCESSES, WAITAOF
 
 PRODUCERS, LONE_TASKS, PAYLOAD = 16, 50, "x" * 200
 
@@ -93,5 +94,7 @@ def measure(task: Any, count: int, worker: int, brokers: list[int]) -> dict[str,
 
 
 if __name__ == "__main__":
-    task_count, worker_pid, *broker_pids = map(int, sys.argv[1:])
+    if sys.argv[1] == WAITAOF:
+        wait_for_replica_after_pushes()
+    task_count, worker_pid, *broker_pids = map(int, sys.argv[2:])
     print(json.dumps({name: measure(task, task_count, worker_pid, broker_pids) for name, task in TASKS.items()}))

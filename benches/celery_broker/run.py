@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Compares one Celery application on three JobTrackers and on one Redis with `appendfsync always`.
+"""Compares one Celery application on three JobTrackers, on one Redis with `appendfsync always`, and on a Redis that waits for a replica.
 
-setup.sh installs Celery and Redis. The output ends with one line of JSON. The exit status is 1 if Raftsman runs fewer tasks per second,
-or takes longer to send a group. With --baseline, it compares the checkout's SDK with another one instead, and the exit status is 1 if
+setup.sh installs Celery and Redis. The output ends with one line of JSON. The exit status is 1 if Raftsman runs fewer tasks per second
+than one Redis, or takes longer to send a group. With --baseline, it compares the checkout's SDK with another one instead, and the exit status is 1 if
 its client and worker together take over 1.05 times the CPU time. benches/README.md explains the method.
 """
 
@@ -21,11 +21,11 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from python_harness import ROOT, SDK
 from python_harness.arguments import executable, positive_int
 from python_harness.cluster import ClusterOptions, running_cluster
-from python_harness.peer_servers import describe_host, reason_to_skip, start_redis
+from python_harness.peer_servers import add_redis_replicas, describe_host, reason_to_skip, start_redis
 from python_kit import HOST, Processes, exit_on_signals, reserve_port, run
 from workflow_peers.installation import PYTHON
 
-from celery_broker import COUNTERS_FILE, GROUP_SIZE, PROCESSES
+from celery_broker import COUNTERS_FILE, GROUP_SIZE, PROCESSES, WAITAOF
 
 APPLICATION = "celery_broker.application"
 TIME_LIMIT_SECONDS = 1800
@@ -35,19 +35,21 @@ CPU_RATIO_MAX = 1.05
 def measure(broker: str, binary: Path, tasks: int, sdk: Path) -> dict[str, float]:
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="raftsman-bench-")))
-        if broker != "redis":
+        if broker not in ("redis", WAITAOF):
             cluster = stack.enter_context(running_cluster(binary, ClusterOptions()))
             servers, url = cluster.processes, f"raftsman://{cluster.addresses}"
         else:
             servers, port = stack.enter_context(Processes(folder)), reserve_port()
             start_redis(servers, port)
+            if broker == WAITAOF:
+                add_redis_replicas(servers, port, 2)
             url = f"redis://{HOST}:{port}"
         (folder / COUNTERS_FILE).write_bytes(bytes(8 + max(tasks, GROUP_SIZE) + PROCESSES))
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("RAFTSMAN_", "CELERY_"))}
         environment.update(CELERY_BROKER_URL=url, PYTHONPATH=f"{sdk}:{ROOT / 'benches'}", PYTHONDONTWRITEBYTECODE="1")
         command = (PYTHON, "-m", "celery", "-A", APPLICATION, "worker", "--concurrency", PROCESSES)
         worker = stack.enter_context(Processes(folder)).spawn("worker", *command, env=environment, start_new_session=True)
-        output = run(PYTHON, "-m", APPLICATION, tasks, worker.pid, *servers.pids, cwd=folder, env=environment, timeout_seconds=TIME_LIMIT_SECONDS)
+        output = run(PYTHON, "-m", APPLICATION, broker, tasks, worker.pid, *servers.pids, cwd=folder, env=environment, timeout_seconds=TIME_LIMIT_SECONDS)
     return {f"{task} {name}": value for task, figures in json.loads(output).items() for name, value in figures.items()}
 
 
@@ -66,13 +68,15 @@ def main() -> int:
         raise SystemExit(reason)
     exit_on_signals()
     print(host := describe_host(), flush=True)
-    sdks = {"raftsman": SDK, **({"baseline": arguments.baseline.resolve()} if arguments.baseline else {"redis": SDK})}
+    sdks = {"raftsman": SDK, **({"baseline": arguments.baseline.resolve()} if arguments.baseline else {"redis": SDK, WAITAOF: SDK})}
     rounds: dict[str, list[dict[str, float]]] = {name: [] for name in sdks}
     for number in range(arguments.rounds):
         for broker in sorted(rounds, reverse=number % 2 == 1):
             print(f"round {number + 1}: {broker}", flush=True)
             rounds[broker].append(measure(broker, arguments.binary, arguments.tasks, sdks[broker]))
-    rounds["ratio"] = [{name: ours[name] / theirs[name] for name in ours} for ours, theirs in zip(*rounds.values(), strict=True)]
+    for column, other in zip(("ratio", f"{WAITAOF}_ratio"), list(sdks)[1:], strict=False):
+        pairs = zip(rounds["raftsman"], rounds[other], strict=True)
+        rounds[column] = [{name: ours[name] / theirs[name] for name in ours} for ours, theirs in pairs]
     medians = {
         name: {column: round(statistics.median(figures[name] for figures in values), 2) for column, values in rounds.items()}
         for name in rounds["ratio"][0]

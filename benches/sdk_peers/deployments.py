@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from python_harness import peer_servers
+from python_harness import ROOT, peer_servers
 from python_harness.cluster import Cluster, ClusterOptions
 from python_harness.peer_servers import PEERS, query_postgres
 from python_kit import HOST, Processes, reserve_port, wait_until
@@ -18,7 +18,7 @@ from .client import Client, Load
 from .systems import FLOOR, FLOOR_PROGRAM, PEER_OF, RAFTSMAN, RELEASE, System
 
 #: The series that count the requests of producers and workers. The benchmark's own requests have other methods.
-JOB_CALLS = re.compile(r'raftsman_calls_total\{.*method="\w+/(Submit|SubmitJob|Poll|Report|Complete|Return)"')
+JOB_CALLS = re.compile(r'raftsman_calls_total\{.*method="\w+/(Submit|SubmitJob|Poll|PollMany|Report|Complete|Return)"')
 
 
 @dataclass(frozen=True)
@@ -62,8 +62,9 @@ class Deployment:
 
     def start_client(self, load: Load) -> Client:
         address = self._cluster.addresses if self._cluster else f"{HOST}:{self._port}"
+        python_path = f"{self.system.python_sdk}:{ROOT / 'benches'}"
         # None of the caller's variables may point an SDK at another server or a proxy.
-        environment = {"PATH": os.environ["PATH"], "PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": str(self.system.python_sdk)}
+        environment = {"PATH": os.environ["PATH"], "PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": python_path}
         return Client(self.clients, (*self.system.command(), address), environment, load)
 
     def counts(self) -> Counts | None:

@@ -12,8 +12,9 @@ LANGUAGES = ("python", "typescript", "go", "java", "rust")
 #: setup.sh builds the clients here.
 BUILDS = PEERS / "sdk"
 FLOOR_PROGRAM = BUILDS / "floor/floor"
-#: This is the order of a round, in which Raftsman runs between the two systems that share its workload.
-SIDES = RELEASE, RAFTSMAN, PEER, FLOOR = "release", "raftsman", "peer", "floor"
+#: This is the order of a round, in which Raftsman runs between the systems that share its workload. WAITAOF is a peer on
+#: Redis whose submits wait for a replica.
+SIDES = RELEASE, RAFTSMAN, PEER, WAITAOF, FLOOR = "release", "raftsman", "peer", "waitaof", "floor"
 
 
 @dataclass(frozen=True)
@@ -54,11 +55,13 @@ class System:
     def name(self) -> str:
         if self.side == RELEASE:
             return str(self.release)
+        if self.side == WAITAOF:
+            return f"{PEER_OF[self.language].name}-{WAITAOF}"
         return self.peer.name if self.peer else self.side
 
     @property
     def peer(self) -> Peer | None:
-        return PEER_OF[self.language] if self.side == PEER else None
+        return PEER_OF[self.language] if self.side in (PEER, WAITAOF) else None
 
     @property
     def build(self) -> Path:

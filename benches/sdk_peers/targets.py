@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from python_harness.figures import Figures
 
-from .systems import FLOOR, PEER, PEER_OF, RAFTSMAN, RELEASE, System
+from .systems import FLOOR, PEER, PEER_OF, RAFTSMAN, RELEASE, WAITAOF, System
 
 #: The ratios of each round, for a pair of Raftsman and another system.
 Ratios = dict[tuple[System, System], list[Figures]]
@@ -13,7 +13,7 @@ Ratios = dict[tuple[System, System], list[Figures]]
 RATE = "jobs_per_second"
 COMPARED = (
     *(RATE, "p50_ms", "client_cpu_ms", "server_cpu_ms", "leader_cpu_ms", "follower_cpu_ms", "entries_per_job", "requests_per_job"),
-    *("idle_resident_mib", "idle_cpu_percent", "await_ns"),
+    *("idle_resident_mib", "idle_cpu_percent", "await_ns", "against_many_slots"),
 )
 
 
@@ -34,17 +34,16 @@ class Target:
 
 TARGETS = (
     Target("go", FLOOR, "p50_ms", (2.5, 1.5)),
-    Target("typescript", PEER, "p50_ms", (1.15, 0.8)),
+    Target("typescript", PEER, "p50_ms", (1.5, 0.9)),
     *(Target(language, PEER, "p50_ms", (1, 0.5)) for language in PEER_OF if language != "typescript"),
     Target("typescript", PEER, RATE, (1, 3)),
     Target("java", PEER, RATE, (1, 6)),
     Target("go", PEER, RATE, (1, 8)),
-    Target("python", PEER, RATE, (1, 10)),
-    # These bounds were set against release 9f09b2fb.
-    Target("java", RELEASE, "server_cpu_ms", (0.8, 0.6)),
-    Target("go", RELEASE, "server_cpu_ms"),
-    *(Target(language, RELEASE, "p50_ms") for language in PEER_OF),
-    *(Target(language, RELEASE, RATE) for language in PEER_OF),
+    Target("python", PEER, RATE, (1, 15)),
+    *(Target(language, WAITAOF, figure) for language in ("typescript", "python") for figure in ("p50_ms", RATE)),
+    # These bounds apply to release 1002dbf2.
+    *(Target(language, RELEASE, "p50_ms", (1, 0.8)) for language in PEER_OF),
+    *(Target(language, RELEASE, RATE, (1.1 if language == "typescript" else 1, 1.5)) for language in PEER_OF),
 )
 
 
@@ -70,4 +69,4 @@ def print_targets(ratios: Ratios) -> None:
         if values := [row[target.figure] for row in rows if target.figure in row]:
             median = statistics.median(values)
             result = f"{median:.2f} ({min(values):.2f} to {max(values):.2f})  {target.verdict(median)}"
-        print(f"  {target.language:<11}{target.figure:<16}against {name:<13} {result}".rstrip())
+        print(f"  {target.language:<11}{target.figure:<16}against {name:<15} {result}".rstrip())

@@ -23,6 +23,9 @@ WARM_UP_SECONDS, THROUGHPUT_SECONDS = 6, 20
 #: On two busy cores, the JVM takes this long to compile the code of a job.
 JAVA_WARM_UP_SECONDS = 40
 LATENCY_JOBS = 200
+STANDARD_LOAD = Load()
+#: The concurrency of a worker that sets none.
+DEFAULT_SLOTS = 4
 #: The standard load of the Rust benchmarks. Its backlog would take a second to drain.
 FLOOD = Load("flood", producers=4_000, concurrency=4_000, backlog=20_000, pad_bytes=170)
 SMALL_GROUP_JOBS_PER_SECOND = 10
@@ -33,11 +36,11 @@ QUEUES, AWAIT_ROUNDS = 40, 5
 SETTLE_SECONDS = 120
 
 
-def speed(system: System, scale: float, seconds: float | None = None, log_lines: int = 0) -> Figures:
+def speed(system: System, scale: float, seconds: float | None = None, load: Load = STANDARD_LOAD) -> Figures:
     """The time from submit to start on an idle system, and then the sustained throughput. The floor has only the former."""
     seconds = seconds or THROUGHPUT_SECONDS * scale
     with deploy(system) as deployment:
-        client = deployment.start_client(Load(log_lines=log_lines))
+        client = deployment.start_client(load)
         if system.side == FLOOR:
             return idle_latency(client, scale)
         client.send("load")
@@ -75,6 +78,16 @@ def speed(system: System, scale: float, seconds: float | None = None, log_lines:
         "other_cores": max(host_cpu - client_cpu - server_cpu, 0) / duration,
         **loaded,
         **{f"lone_{name}": lone[name] for name in ("entries_per_job", "requests_per_job") if lone},
+    }
+
+
+def slots(system: System, scale: float, seconds: float | None) -> Figures:
+    """The servers' CPU time per job for a worker with the default slots, against one with those of the standard load."""
+    few, many = (speed(system, scale, seconds, load) for load in (Load(concurrency=DEFAULT_SLOTS), STANDARD_LOAD))
+    return {
+        "jobs_per_second": few["jobs_per_second"],
+        "server_cpu_ms": few["server_cpu_ms"],
+        "against_many_slots": few["server_cpu_ms"] / many["server_cpu_ms"],
     }
 
 

@@ -40,7 +40,7 @@ def print_report(results: dict[str, Result], options: Options) -> None:
             print(f"  FAILED: {problem}")
         if "folder" in result:
             print(f"  data and logs: {result['folder']}")
-    print("Only Raftsman replicates. DBOS and Restate run a chain's steps inside one worker; the others dispatch each step.")
+    print("Only Raftsman replicates. DBOS runs a chain's steps inside one worker; the others dispatch each step.")
 
 
 def print_table(results: dict[str, Result], options: Options) -> None:

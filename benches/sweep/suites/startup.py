@@ -24,7 +24,7 @@ def startup(sweep: Sweep) -> None:
         ("cron preview", ["cron", "preview", "0 3 * * *", "--tz", "Europe/Berlin"], empty),
     ):
         sweep.measure(feature, "CLI", 1, partial(cluster.cli, *words), floor=floor, repeats=REPEATS)
-    poll = {"node_group": "first", "identity": "first", "start_number": 7}
+    poll = {"node_group": "first", "identity": "first", "start_number": 7, "no_wait": True}
     sweep.measure("a worker's first poll (wall time)", "HTTP", 1, partial(cluster.api.call, "/v1/poll", poll))
     sweep.for_each_language(start_and_stop)
 

@@ -35,6 +35,13 @@ async def step(number: int) -> int:
 @service.handler(name="chain")
 async def handle_chain(ctx: restate.Context, number: int) -> int:
     for _ in range(STEPS):
+        number = await ctx.service_call(handle_child, arg=number)
+    return number
+
+
+@service.handler(name="checkpointed")
+async def handle_checkpointed(ctx: restate.Context, number: int) -> int:
+    for _ in range(STEPS):
         number = await ctx.run_typed("step", step, number=number)
     return number
 
@@ -101,7 +108,7 @@ class Restate(CheckpointingSystem):
 
         async def call(first: int) -> Any:
             async with calls:
-                return await self.chain(first)
+                return await self.client.service_call(handle_checkpointed, first, idempotency_key=f"checkpointed-{first}")
 
         return await asyncio.gather(*map(call, firsts))
 

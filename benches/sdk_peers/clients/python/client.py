@@ -73,8 +73,15 @@ def celery_roles() -> Roles:
     return lambda: app.worker_main(["worker", *options]), noop.delay
 
 
+def waiting_celery_roles() -> Roles:
+    from python_harness.replica_wait import wait_for_replica_after_pushes
+
+    wait_for_replica_after_pushes()
+    return celery_roles()
+
+
 def main() -> None:
-    work, submit = {"raftsman": raftsman_roles, "celery": celery_roles}[SYSTEM]()
+    work, submit = {"raftsman": raftsman_roles, "celery": celery_roles, "celery-waitaof": waiting_celery_roles}[SYSTEM]()
     forking.Process(target=work).start()
     noise, ids = base64.b64encode(random.randbytes(6 << 20)).decode(), itertools.count()
 

@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { randomBytes } from "node:crypto";
 import { createInterface } from "node:readline";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 
 const [system, address, group, ...numbers] = process.argv.slice(2);
 const [producerCount, concurrency, backlog, padBytes, logLines] = numbers.map(Number);
@@ -24,14 +24,33 @@ const systems = {
     return (payload) => client.submit(noop, payload);
   },
   async bullmq(group, handle) {
-    const { Queue, Worker } = await import("bullmq");
-    const [host, port] = address.split(":");
-    const connection = { host, port: Number(port) };
-    await new Worker(group, async (job) => handle(job.data), { connection, concurrency }).waitUntilReady();
-    const queue = new Queue(group, { connection });
+    const queue = await startBullMq(group, handle);
     return (payload) => queue.add("noop", payload);
   },
+  /** WAITAOF blocks the queue's connection, so the jobs that were added together share one. */
+  async "bullmq-waitaof"(group, handle) {
+    const { Redis } = await import("ioredis");
+    const redis = new Redis(address);
+    const queue = await startBullMq(group, handle, redis);
+    let nextWait;
+    const wait = () => {
+      nextWait = undefined;
+      return redis.call("WAITAOF", 1, 1, 0);
+    };
+    return async (payload) => {
+      await queue.add("noop", payload);
+      await (nextWait ??= setImmediate().then(wait));
+    };
+  },
 };
+
+async function startBullMq(group, handle, queueConnection) {
+  const { Queue, Worker } = await import("bullmq");
+  const [host, port] = address.split(":");
+  const connection = { host, port: Number(port) };
+  await new Worker(group, async (job) => handle(job.data), { connection, concurrency }).waitUntilReady();
+  return new Queue(group, { connection: queueConnection ?? connection });
+}
 
 const noise = randomBytes(padBytes ? 6 << 20 : 1).toString("base64");
 /** The producers that wait for room in the backlog. */
