@@ -45,6 +45,10 @@ conda "kube-apiserver kubectl etcd" "kubernetes-server=$KUBERNETES" "kubernetes-
 hadolint packaging/container/Dockerfile
 say "Dockerfile: ok"
 
+docker-compose -f packaging/container/compose.single.yaml config --format json | python3 tests/containers/settings.py "$RAFTSMAN" --no-tasktracker
+# shellcheck disable=SC2016  # Markdown's quotes
+sed -n '/^services:$/,/^```$/{/^```/!p}' docs/operations/containers.md | docker-compose -p manual -f - config --format json \
+    | python3 tests/containers/settings.py "$RAFTSMAN" --no-tasktracker
 files=(-f packaging/container/compose.yaml)
 docker-compose "${files[@]}" config --format json | python3 tests/containers/settings.py "$RAFTSMAN"
 files+=(-f packaging/container/compose.tls.yaml)

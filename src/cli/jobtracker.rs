@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use raftsman_jobtracker::config::{ConfigSources, Flag, LoadedConfig, LogFormat, load};
-use raftsman_jobtracker::{ClientPort, JobTracker, NodeError, NodeOptions};
+use raftsman_jobtracker::{ClientPort, JobTracker, NodeError, NodeOptions, single_node};
 use raftsman_platform::{FileShares, log_queue};
 use raftsman_tasktracker::shutdown_signal;
 use tokio::task::JoinHandle;
@@ -23,9 +23,9 @@ const FILE_DEFAULT: &str = "/etc/raftsman/raftsman.toml";
 
 /// Run a JobTracker
 ///
-/// To create a cluster, start every node with the same --join list, then run
-/// `raftsman cluster init` once. On SIGTERM, the JobTracker transfers leadership and shuts
-/// down.
+/// With --single, it is a cluster of one. Otherwise start every node with the same --join list,
+/// then run `raftsman cluster init` once. On SIGTERM, the JobTracker transfers leadership and
+/// shuts down.
 ///
 /// Examples:
 ///   raftsman jobtracker --config /etc/raftsman/raftsman.toml
@@ -52,6 +52,9 @@ pub(super) struct Settings {
     /// Peer addresses of the initial JobTrackers; use the same list on every node (node.join)
     #[arg(long, value_name = "PEERS")]
     join: Option<String>,
+    /// Be a cluster of one, and create it if the data directory is empty (node.single)
+    #[arg(long)]
+    single: bool,
     /// Address at which other JobTrackers reach this node (node.advertise)
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
@@ -100,6 +103,7 @@ impl Settings {
             ("--node-name", "node.name", self.node_name),
             ("--data-dir", "node.data_dir", self.data_dir),
             ("--join", "node.join", self.join),
+            ("--single", "node.single", self.single.then(|| "true".into())),
             ("--advertise", "node.advertise", self.advertise),
             ("--advertise-client", "node.advertise_client", self.advertise_client),
             ("--listen-client", "listen.client", self.listen_client),
@@ -130,6 +134,10 @@ impl Run {
         let options = config.node_options(&host_name());
         options.open_ports().into_iter().for_each(|why| raftsman_log::warn!("{why}"));
         let mut stop = register_shutdown_signal().await;
+        if options.single {
+            let created = single_node::create_cluster(&options, config.first_token()).await;
+            created.with_context(|| format!("cannot create a cluster in {}", options.data_dir.display()))?;
+        }
         let node = tokio::select! {
             node = RunningNode::start(options) => node?,
             () = &mut stop => return Ok(()),

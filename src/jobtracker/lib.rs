@@ -8,8 +8,8 @@
 //! 3. `caller_context`, `forward_tickets`, `group_status`, `log_tail`, `progress`, `tasktracker_info`,
 //!    `waiters` and `node_state`: the state and helpers of a node, which do not depend on its handle.
 //! 4. `node`: the [`JobTracker`] handle.
-//! 5. `auth`, `health`, `alarm`, `backup`, `metrics`, `traces` and `background`: the features and periodic tasks
-//!    that use the handle.
+//! 5. `auth`, `health`, `alarm`, `backup`, `metrics`, `traces`, `single_node` and `background`: the features and periodic
+//!    tasks that use the handle or its options.
 //! 6. `config` and `startup`: load the settings, and start a node with all of its tasks.
 
 pub mod alarm;
@@ -33,6 +33,8 @@ mod node;
 mod node_state;
 pub mod progress;
 pub mod session_messages;
+#[cfg(feature = "server")]
+pub mod single_node;
 mod startup;
 pub mod tasktracker_info;
 #[cfg(feature = "server")]

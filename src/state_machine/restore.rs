@@ -7,6 +7,7 @@
 
 mod at_most_once;
 mod audit;
+mod empty_cluster;
 mod ended_suspensions;
 mod hold;
 mod lost_signals;

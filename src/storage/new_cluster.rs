@@ -71,6 +71,20 @@ pub struct NewCluster {
 /// Rows in key order.
 pub type RowsToRestore = Box<dyn Iterator<Item = Result<RawRow, BaseError>> + Send>;
 
+/// Creates a cluster without data in an empty directory. `prepare` makes its first changes.
+///
+/// # Errors
+/// If the directory is not empty or its disk fails.
+pub async fn create_empty(
+    dir: &Path,
+    node: Node,
+    now: Timestamp,
+    mut prepare: impl FnMut(&mut StateMachine) -> Result<(), BaseError>,
+) -> Result<NewCluster, BootstrapError> {
+    let nothing = (Box::new(std::iter::empty()) as RowsToRestore, Inventory::default());
+    restore(dir, node, nothing, (0, now.into()), |machine| prepare(machine).map(|()| false)).await
+}
+
 /// Loads `rows` into an empty data directory and verifies them against the `expected` inventory. Then calls
 /// `change` repeatedly, until it returns `false` to indicate that no work remains. `term` is the last known
 /// term of the old cluster.

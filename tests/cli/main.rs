@@ -24,5 +24,6 @@ mod pauses;
 mod problems;
 mod secrets;
 mod shell_runner;
+mod single_node;
 mod support;
 mod workflows;

@@ -6,7 +6,6 @@ use std::path::Path;
 use raftsman_state_machine::schema::audit::{Note, NoteKind};
 use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::{IdFloor, MissedPolicy, Restore};
-use raftsman_storage::Node;
 use raftsman_storage::new_cluster::{self, BootstrapError};
 
 use super::file::{FileReader, SnapshotFileError, SnapshotSummary, all_rows};
@@ -55,14 +54,19 @@ pub async fn restore(
     }
     let rows = (Box::new(all_rows(reader)) as new_cluster::RowsToRestore, summary.content.inventory.clone());
     let mut work = Restore::new(floor.now, missed);
-    let begun =
-        new_cluster::restore(&options.data_dir, node(options), rows, (summary.head.term, floor), |machine| {
+    let begun = new_cluster::restore(
+        &options.data_dir,
+        options.member_record(),
+        rows,
+        (summary.head.term, floor),
+        |machine| {
             let has_more = work.step(machine)?;
             if !has_more {
                 machine.record_origin(floor.now, audit_note(summary, options, missed))?;
             }
             Ok(has_more)
-        });
+        },
+    );
     let begun = begun.await?;
     Ok(Restored { cluster_id: begun.cluster_id, node_id: begun.node_id.to_string() })
 }
@@ -77,16 +81,4 @@ fn audit_note(summary: &SnapshotSummary, options: &NodeOptions, missed: MissedPo
     let detail =
         format!("restored from a snapshot of cluster {cluster} as of {time}, with --missed {policy}");
     Note { kind: NoteKind::SnapshotRestored, node: options.name.clone(), detail }
-}
-
-/// Builds the member record from the options. The node fills in any address that they leave open once it
-/// runs.
-fn node(options: &NodeOptions) -> Node {
-    let address =
-        |advertised: &Option<String>, listens: &String| advertised.as_ref().unwrap_or(listens).clone();
-    Node {
-        name: options.name.clone(),
-        peer_addr: address(&options.advertise_peer, &options.listen_peer),
-        client_addr: address(&options.advertise_client, &options.listen_client),
-    }
 }

@@ -73,6 +73,11 @@ fn node(config: &Config) -> Vec<Constraint> {
         (printable, "node.name", format!("is {:?}; must be at most 64 printable characters", node.name)),
         (!node.data_dir.as_os_str().is_empty(), "node.data_dir", "is empty; expected a directory".into()),
         (
+            !node.single || node.join.is_empty(),
+            "node.single",
+            "cannot be combined with node.join, because a lost disk would then start a second cluster; remove one of them".into(),
+        ),
+        (
             node.join.len() <= JOIN_MAX,
             "node.join",
             format!("has {} addresses; must be at most {JOIN_MAX}", node.join.len()),
@@ -131,12 +136,12 @@ fn listen(config: &Config) -> Vec<Constraint> {
             format!("is {}, the same as listen.client; use a different port", listen.peer),
         ),
         (
-            !node.advertise.is_empty() || !listen.peer.ip().is_unspecified(),
+            node.single || !node.advertise.is_empty() || !listen.peer.ip().is_unspecified(),
             "node.advertise",
             unroutable(listen.peer),
         ),
         (
-            !node.advertise_client.is_empty() || !listen.client.ip().is_unspecified(),
+            node.single || !node.advertise_client.is_empty() || !listen.client.ip().is_unspecified(),
             "node.advertise_client",
             unroutable(listen.client),
         ),
@@ -349,7 +354,8 @@ fn tls(config: &Config) -> Vec<Constraint> {
     let (clients, peers) = (tls.client_mode != TlsMode::Off, tls.peer_mode != TlsMode::Off);
     let given = |path: &std::path::Path| !path.as_os_str().is_empty();
     let needed = |content: &str| format!("is empty although TLS is enabled; set the PEM file of {content}");
-    let named = !tls.peer_names.is_empty() || !node.join.is_empty() || !node.advertise.is_empty();
+    let named =
+        node.single || !tls.peer_names.is_empty() || !node.join.is_empty() || !node.advertise.is_empty();
     let (peer_cert, peer_key) = (given(&tls.peer_cert_file), given(&tls.peer_key_file));
     let uses_common = clients || (peers && !peer_cert);
     vec![
@@ -396,6 +402,22 @@ fn auth(config: &Config) -> Vec<Constraint> {
         (off || is_protected(listen.peer, tls.peer_mode), "auth.mode", first("tls.peer_mode")),
         (off || is_protected(listen.client, tls.client_mode), "auth.mode", first("tls.client_mode")),
     ];
+    let (has_text, has_file) =
+        (config.auth.first_token.0.is_some(), !config.auth.first_token_file.as_os_str().is_empty());
+    let key = if has_text { "auth.first_token" } else { "auth.first_token_file" };
+    rules.extend([
+        (!(has_text && has_file), key, "cannot be combined with auth.first_token_file; set only one".into()),
+        (
+            !off || !(has_text || has_file),
+            key,
+            "is set, but no token would be required; set auth.mode = \"token\"".into(),
+        ),
+        (
+            config.node.single || !(has_text || has_file),
+            key,
+            "applies only with node.single; remove it, because `raftsman cluster init` prints the first token".into(),
+        ),
+    ]);
     let wrong = config.auth.script_kinds.iter().filter_map(|kind| Kind::new(kind).err());
     rules.extend(wrong.map(|wrong| (false, "auth.script_kinds", wrong.problem)));
     rules

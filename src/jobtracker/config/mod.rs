@@ -34,7 +34,7 @@ use setting::Setting;
 use sources::SourceValue;
 
 pub use reference::default_file;
-pub use setting::{AuthMode, LogFormat, ProxyUrl, Size, SmtpSecurity};
+pub use setting::{AuthMode, ChosenToken, LogFormat, ProxyUrl, Size, SmtpSecurity};
 pub use sources::{ConfigSources, Flag};
 
 /// The name and description of a section, for the reference.
@@ -125,6 +125,9 @@ settings! {
         /// The `node.advertise` addresses of the initial JobTrackers, including this one. Use the same list
         /// on each of them.
         join: Vec<String> = Vec::new(),
+        /// Makes this JobTracker a cluster of one, which it creates if its data directory is empty. It then
+        /// advertises its host name by default. To add JobTrackers, replace this setting with `node.join`.
+        single: bool = false,
     }
 
     /// Listening addresses and connection limits.
@@ -396,6 +399,11 @@ settings! {
         /// `off` disables authentication. With `token`, every caller needs an API token or a login session,
         /// which has a role. `raftsman cluster init` prints the first token.
         mode: AuthMode = AuthMode::Off,
+        /// With `node.single`, the first admin token of a new cluster: `rft_first_` and 64 random hexadecimal
+        /// digits. It is never shown.
+        first_token: ChosenToken = ChosenToken::default(),
+        /// The file that holds that token, as an alternative to `auth.first_token`.
+        first_token_file: PathBuf = PathBuf::new(),
         /// Whether `/metrics` can be read without a token.
         open_metrics: bool = false,
         /// Whether `raftsman cluster init` is allowed without a token from a loopback address. Turn it off if

@@ -1,5 +1,6 @@
 //! Converts validated settings to the options with which a node starts.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use raftsman_domain::Kind;
@@ -10,6 +11,7 @@ use raftsman_storage::FlushPolicy;
 
 use super::{AuthMode, Config, alarms, backup, sso};
 use crate::leader::QueueCapacities;
+use crate::single_node::FirstToken;
 use crate::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
 
 impl Config {
@@ -31,19 +33,29 @@ impl Config {
         TlsOptions { clients: tls.client_mode, peers: tls.peer_mode, files, peer_files, names }
     }
 
+    /// Returns the source of the first admin token, if one is set.
+    pub fn first_token(&self) -> Option<FirstToken> {
+        let file = Some(&self.auth.first_token_file).filter(|path| !path.as_os_str().is_empty());
+        self.auth.first_token.0.clone().map(FirstToken::Text).or(file.cloned().map(FirstToken::File))
+    }
+
     /// Converts the settings to node options. `host` is the node's name if `node.name` is empty.
     pub fn node_options(&self, host: &str) -> NodeOptions {
         let given = |text: &String| (!text.is_empty()).then(|| text.clone());
         let (node, raft, scheduler) = (&self.node, &self.raft, &self.scheduler);
+        let on_host = |listen: SocketAddr| {
+            (node.single && listen.ip().is_unspecified()).then(|| format!("{host}:{}", listen.port()))
+        };
         NodeOptions {
             name: given(&node.name).unwrap_or_else(|| host.to_owned()),
             data_dir: node.data_dir.clone(),
             listen_client: self.listen.client.to_string(),
             listen_peer: self.listen.peer.to_string(),
-            advertise_peer: given(&node.advertise),
-            advertise_client: given(&node.advertise_client),
+            advertise_peer: given(&node.advertise).or_else(|| on_host(self.listen.peer)),
+            advertise_client: given(&node.advertise_client).or_else(|| on_host(self.listen.client)),
             hosts: self.listen.hosts.clone(),
             join: node.join.clone(),
+            single: node.single,
             raft: RaftConfig {
                 heartbeat: raft.heartbeat,
                 election_timeout_min: raft.election_timeout_min,

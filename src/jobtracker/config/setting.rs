@@ -11,6 +11,9 @@ use raftsman_domain::Millis;
 use raftsman_net::tls::Mode as TlsMode;
 use raftsman_protocol::size::parse_size;
 use raftsman_state_machine::schema::target::WriteOnly;
+
+use crate::node_state::token_format::TokenText;
+use crate::single_node::parse_first_token;
 use reqwest::Url;
 
 /// A type that a setting can have.
@@ -153,6 +156,22 @@ impl Setting for ProxyUrl {
             }
             _ => quoted(self.0.reveal()),
         }
+    }
+}
+
+/// An API token that the operator has chosen. Its secret is never shown.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ChosenToken(pub(super) Option<TokenText>);
+
+impl Setting for ChosenToken {
+    fn read(given: &ValueKind) -> Result<ChosenToken, String> {
+        match text(given, "a token")? {
+            "" => Ok(ChosenToken(None)),
+            token => parse_first_token(token).map(Some).map(ChosenToken),
+        }
+    }
+    fn toml(&self) -> String {
+        quoted(&self.0.as_ref().map(|token| format!("{token:?}")).unwrap_or_default())
     }
 }
 

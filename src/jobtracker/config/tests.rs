@@ -100,7 +100,7 @@ fn all_errors_are_reported_with_their_origin() {
     expect_test::expect![[r#"
         rafft.x: is not a setting; the sections are [node] [listen] [raft] [storage] [backup] [scheduler] [limits] [alarms] [smtp] [tls] [auth] [sso] [telemetry] (raftsman.toml:5)
         raft.heartbaet: is not a setting; [raft] has heartbeat, election_timeout_min, election_timeout_max, fast_failover, fast_failover_step, snapshot_entries, snapshot_timeout, keep_entries, promote_lag_max, repair_timeout (raftsman.toml:2)
-        node.nmae: is not a setting; [node] has name, data_dir, advertise, advertise_client, join (environment RAFTSMAN_NODE__NMAE)
+        node.nmae: is not a setting; [node] has name, data_dir, advertise, advertise_client, join, single (environment RAFTSMAN_NODE__NMAE)
         raft.heartbeat: is 50; expected a duration such as "250ms", "10s", "5m", "2h" or "7d" (raftsman.toml:3)
         limits.disk_free_min_percent: is -1; expected a non-negative integer (raftsman.toml:7)"#]]
     .assert_eq(&load_and_describe(file, &[("RAFTSMAN_NODE__NMAE", "n1")], &[]));

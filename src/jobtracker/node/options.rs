@@ -33,6 +33,8 @@ pub struct NodeOptions {
     pub hosts: Vec<String>,
     /// The peer addresses of the cluster's initial members, for `cluster init`.
     pub join: Vec<String>,
+    /// Whether the node would create a cluster of its own after losing its disk, so that it must stay alone.
+    pub single: bool,
     pub raft: RaftConfig,
     pub flush: FlushPolicy,
     pub queue_capacities: QueueCapacities,
@@ -119,6 +121,17 @@ impl Default for SessionTimes {
 }
 
 impl NodeOptions {
+    /// Builds the member record for a cluster that is created offline. The node fills in any address that is left open once
+    /// it runs.
+    #[cfg(feature = "server")]
+    pub(crate) fn member_record(&self) -> raftsman_storage::Node {
+        raftsman_storage::Node {
+            name: self.name.clone(),
+            peer_addr: self.advertise_peer.as_ref().unwrap_or(&self.listen_peer).clone(),
+            client_addr: self.advertise_client.as_ref().unwrap_or(&self.listen_client).clone(),
+        }
+    }
+
     /// Describes each port through which other hosts have unrestricted access.
     pub fn open_ports(&self) -> Vec<&'static str> {
         let is_reached = |listen: &str| listen.parse::<SocketAddr>().is_ok_and(|at| !at.ip().is_loopback());
@@ -146,6 +159,7 @@ impl NodeOptions {
             advertise_client: None,
             hosts: Vec::new(),
             join: Vec::new(),
+            single: false,
             raft: RaftConfig::default(),
             flush: FlushPolicy::default(),
             queue_capacities: QueueCapacities::default(),

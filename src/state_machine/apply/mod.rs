@@ -46,7 +46,7 @@ mod set_job_alarms;
 mod set_limits;
 mod set_slots;
 mod set_target;
-mod set_token;
+pub(crate) mod set_token;
 mod signal;
 mod silence_alarm;
 mod stats;

@@ -9,7 +9,7 @@ use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 /// The reply reports whether anything changed.
-pub(super) fn apply(change: &mut Change<'_>, set: &SetToken) -> Result<Reply, BaseError> {
+pub(crate) fn apply(change: &mut Change<'_>, set: &SetToken) -> Result<Reply, BaseError> {
     let (SetToken::Create(id, _) | SetToken::Revoke(id) | SetToken::Used(id)) = set;
     let (key, existing) = (Key::Token(id.clone()), change.token(id)?);
     let now = change.now();

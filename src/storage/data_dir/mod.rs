@@ -320,6 +320,11 @@ pub struct UnfinishedDir {
     _lock: DirectoryLock,
 }
 
+/// Whether a node has used the directory, even if its files are damaged.
+pub fn is_data_dir(path: &Path) -> bool {
+    [NODE, COPY].iter().any(|name| path.join(name).exists())
+}
+
 impl UnfinishedDir {
     /// Creates the directory if necessary and locks it.
     ///

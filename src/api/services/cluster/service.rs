@@ -178,6 +178,11 @@ impl ClusterHandler {
     }
 
     async fn add(&self, peer_address: &str) -> Result<pb::AddNodeResponse, Status> {
+        if self.0.options().single {
+            let text = "this JobTracker has node.single, so it would start a second cluster after losing its disk; \
+                        replace that setting with node.join, restart it, and then add the node";
+            return Err(RpcError::not_applied(Reason::InvalidArgument, text).into());
+        }
         let greeting = self.0.raft().handshake(peer_address, None, HANDSHAKE_TIMEOUT).await;
         let greeting = greeting
             .map_err(|error| RpcError::not_applied(Reason::NodeNotFound, error.describe_at(peer_address)))?;
