@@ -41,6 +41,7 @@ build_python() {
 }
 
 build_typescript() {
+    packaging/npm.sh "$binary" "$files"
     cd "$source/sdk/typescript"
     cp "$source/LICENSE" .
     npm pack --silent --pack-destination "$files"

@@ -45,7 +45,7 @@ jobs:
       files: |
         target/package/*aarch64.*
         target/package/*arm64.*
-      rehearse: pypi
+      rehearse: pypi npm
 
   github:
     name: Binaries
@@ -145,8 +145,10 @@ jobs:
           IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
 
   npm:
-    name: npm package
-    needs: x86-64
+    name: npm packages
+    needs: [x86-64, arm]
+    # It also runs if the ARM build has failed, and runs again when that is rerun.
+    if: ${{ !cancelled() && needs.x86-64.result == 'success' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
@@ -158,7 +160,8 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@v7
         with:
-          name: files-x86-64
+          pattern: files-*
+          merge-multiple: true
           path: files
       - uses: actions/setup-node@v5
         with:

@@ -2,7 +2,8 @@
 # Usage: image.sh FILES_DIR
 #
 # Builds the image of this host's architecture from the Debian package, and publishes it as IMAGE_REPOSITORY:VERSION-ARCHITECTURE. The tag
-# VERSION lists the images that exist so far, so it only ever gains an architecture. Two hosts must not run this at the same time.
+# VERSION lists the images that exist so far, so it only ever gains an architecture. The tag `latest` follows the highest
+# version. Two hosts must not run this at the same time.
 set -euo pipefail
 # shellcheck source=packaging/publish/common.sh
 . "$(dirname "$0")/common.sh"
@@ -46,5 +47,16 @@ publish_list() {
     buildah manifest rm "$list" > /dev/null
 }
 
+publish_latest() {
+    local highest
+    highest=$(skopeo list-tags --creds "$credentials" "docker://$IMAGE_REPOSITORY" | grep -oE '"[0-9]+[.][0-9]+[.][0-9]+"' | sort -V | tail -n 1)
+    [ "$highest" = "\"$version\"" ] || return 0
+    [ "$(read_manifest "$IMAGE_REPOSITORY:latest" "$credentials")" != "$(read_manifest "$image" "$credentials")" ] || return 0
+    skopeo copy --quiet --multi-arch index-only --src-creds "$credentials" --dest-creds "$credentials" \
+        "docker://$image" "docker://$IMAGE_REPOSITORY:latest"
+    report "published $IMAGE_REPOSITORY:latest"
+}
+
 publish_image "$(dpkg --print-architecture)"
 publish_list
+publish_latest

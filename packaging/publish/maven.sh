@@ -24,4 +24,4 @@ XML
 JAVA_HOME=${JAVA_HOME:-$(dirname "$(dirname "$(realpath "$(command -v javac)")")")} \
     mvn --batch-mode --no-transfer-progress --settings "$work/servers.xml" --activate-profiles publish \
     -Dmaven.test.skip -Dmaven.install.skip "-DdeploymentName=Raftsman $version" deploy
-report "$group:raftsman:$version and its modules are published"
+report "$group:raftsman:$version and its modules are published, although Central can take over an hour to serve them"

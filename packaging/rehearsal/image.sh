@@ -61,6 +61,7 @@ expect_success "added $other to $image" publish image "$FILES"
 skopeo inspect --raw "docker://$image" > "$WORK/log"
 expect_output "$first"
 expect_output "$(digest "$image-$other")"
+[ "$(digest "$IMAGE_REPOSITORY:latest")" = "$(digest "$image")" ] || fail "the tag latest does not follow $image"
 expect_nothing_published "$WORK/registry" publish image "$FILES"
 
 buildah rmi --all --force > /dev/null

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Publishes the TypeScript SDK with npm, and runs a job with the installed package. A token stands in for trusted publishing.
+# Publishes the TypeScript SDK and the binary with npm, and runs jobs with the installed packages alone.
+# A token stands in for trusted publishing.
 set -euo pipefail
 # shellcheck source=packaging/rehearsal/common.sh
 . "$(dirname "$0")/common.sh"
@@ -17,7 +18,20 @@ expect_success "published raftsman@" publish npm "$FILES"
 expect_nothing_published "$WORK/registry" publish npm "$FILES"
 
 enter_empty_project
-echo '{}' > package.json
-npm install --loglevel error --no-audit --no-fund raftsman > /dev/null
+# The project sees neither Rust nor an installed server.
+node_folder=$WORK/node
+mkdir "$node_folder"
+ln -s "$(command -v node)" "$(command -v npm)" "$(command -v npx)" "$node_folder"
+in_project() { PATH=$node_folder:/usr/bin:/bin env -u RAFTSMAN_BINARY timeout --kill-after=5 "$JOB_SECONDS_MAX" "$@"; }
+expect_success "added 3 packages" in_project npm install --no-audit --no-fund raftsman raftsman-bin
+expect_success SUCCEEDED in_project npx raftsman dev --once --port 0
+grep -q '^jemalloc' node_modules/raftsman-bin-linux-*/THIRD-PARTY-NOTICES.txt || fail "the binary's package lacks the notices"
 readme_example typescript js > first.mjs
-run_job "hello Ann" node first.mjs
+BINARY=node_modules/.bin/raftsman run_job "hello Ann" node first.mjs
+expect_success "started" in_project node --input-type=module --eval \
+    'const cluster = await (await import("raftsman/testing")).startCluster(); console.log("started"); await cluster.close();'
+
+mkdir "$WORK/windows"
+cd "$WORK/windows"
+expect_success "added 1 package" in_project npm install --no-audit --no-fund --os win32 raftsman-bin
+expect_failure "You can also run the container image" in_project npx raftsman version

@@ -63,7 +63,7 @@ class Handler(SimpleHTTPRequestHandler):
     def do_POST(self) -> None:
         routes = {
             "/pypi/": self.upload_python,
-            "/npm/raftsman": self.upload_npm,
+            **{f"/npm/raftsman{suffix}": self.upload_npm for suffix in ("", "-bin", "-bin-linux-x64", "-bin-linux-arm64")},
             "/cargo/api/v1/crates/new": self.upload_crate,
             "/central/api/v1/publisher/upload": self.upload_bundle,
             "/central/api/v1/publisher/status": self.deployment_status,
@@ -94,7 +94,7 @@ class Handler(SimpleHTTPRequestHandler):
         ((name, attachment),) = package.pop("_attachments").items()
         self.store(f"npm/files/{name}", base64.b64decode(attachment["data"]))
         manifest["dist"]["tarball"] = f"http://{self.headers['Host']}/npm/files/{name}"
-        self.store("npm/raftsman", json.dumps(package).encode())
+        self.store(f"npm/{package['name']}", json.dumps(package).encode())
         return {}
 
     def upload_crate(self, body: bytes) -> object:

@@ -215,8 +215,8 @@
             <extensions>true</extensions>
             <configuration>
               <autoPublish>true</autoPublish>
-              <waitUntil>published</waitUntil>
-              <waitMaxTime>3600</waitMaxTime>
+              <!-- Central publishes a valid bundle by itself, which can take over an hour. -->
+              <waitUntil>validated</waitUntil>
               <ignorePublishedComponents>true</ignorePublishedComponents>
               <checksums>required</checksums>
             </configuration>

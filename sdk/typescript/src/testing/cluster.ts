@@ -1,6 +1,8 @@
 /** A local cluster for tests, which runs `raftsman dev` as a child process. */
 
 import { spawn } from "node:child_process";
+import { createRequire } from "node:module";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import * as is from "../checks/values.js";
 import type { ConnectionOptions } from "../http/access.js";
@@ -16,7 +18,7 @@ export interface TestCluster {
 
 /** The settings of a test cluster. */
 export interface ClusterOptions {
-  /** The executable. Defaults to RAFTSMAN_BINARY, and then to `raftsman` in the PATH. */
+  /** The executable. Defaults to RAFTSMAN_BINARY, then to that of the package `raftsman-bin`, and then to `raftsman` in the PATH. */
   binary?: string;
   /** The number of JobTrackers. Defaults to 1. */
   nodes?: number;
@@ -30,7 +32,7 @@ const STOP_TIMEOUT_MS = 10_000;
 /** Starts a cluster on free ports. Its built-in TaskTracker runs the kinds `echo` and `sh` in the node group `default`. */
 export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   is.checkOptions(options, { binary: is.string, nodes: is.integerFrom(1), signal: is.signal });
-  const { binary = process.env.RAFTSMAN_BINARY || "raftsman", nodes = 1, signal = AbortSignal.timeout(START_TIMEOUT_MS) } = options;
+  const { binary = process.env.RAFTSMAN_BINARY || installedBinary(), nodes = 1, signal = AbortSignal.timeout(START_TIMEOUT_MS) } = options;
   // Settings for another cluster, such as its token, must not apply to this one.
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("RAFTSMAN_")));
   const child = spawn(binary, ["dev", "--port", "0", "--nodes", String(nodes)], { env, stdio: ["ignore", "pipe", "inherit"] });
@@ -50,7 +52,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<TestCl
       if (/^\s*JobTrackers/.test(line)) addresses = line.match(/[^\s,]+:\d+/g)?.join(",") ?? "";
       if (/^\s*Data/.test(line)) resolve(addresses);
     });
-    child.on("error", (cause) => reject(new Error(`cannot start ${binary} (${cause.message}); set RAFTSMAN_BINARY or add it to the PATH`)));
+    child.on("error", (cause) => reject(new Error(`cannot start ${binary} (${cause.message}); install raftsman-bin, or set RAFTSMAN_BINARY`)));
     child.on("close", (code) => reject(new Error(`${binary} dev exited with code ${code} before the cluster was ready`)));
   });
   try {
@@ -58,5 +60,14 @@ export async function startCluster(options: ClusterOptions = {}): Promise<TestCl
   } catch (error) {
     await close();
     throw error;
+  }
+}
+
+/** The package is looked up from the working directory, because it is a dependency of the application. */
+function installedBinary(): string {
+  try {
+    return createRequire(join(process.cwd(), "package.json"))("raftsman-bin").binaryPath();
+  } catch {
+    return "raftsman";
   }
 }
