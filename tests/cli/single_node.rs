@@ -60,11 +60,8 @@ fn running_worker_accepts_the_cluster_that_replaces_a_lost_disk() {
     // Each restart begins a term, so an ordinary new cluster would have a lower one.
     start().kill();
     let mut first = start();
-    assert!(
-        single
-            .ok("cluster status -o json")
-            .contains(&format!("\"feature_level\": {}", raftsman::state_machine::schema::level::NEWEST))
-    );
+    let upgrade = single.ok("cluster finish-upgrade");
+    assert!(upgrade.contains("unchanged"), "a new cluster has the newest feature level: {upgrade}");
     let _worker =
         Process::spawn("worker", &mut single.command("tasktracker run --runner shell --script-from-payload"));
     let run = || {

@@ -88,7 +88,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("jobtracker", &[
         "session_messages", "leader", "caller_context", "forward_tickets", "group_status",
         "log_tail", "progress", "tasktracker_info", "waiters", "node_state", "node", "auth", "health", "alarm",
-        "backup", "metrics", "traces", "background", "config", "startup", "lib.rs",
+        "backup", "metrics", "traces", "single_node", "background", "config", "startup", "lib.rs",
     ]),
 ];
 

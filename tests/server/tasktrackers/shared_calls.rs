@@ -54,13 +54,7 @@ async fn shared_poll_delivers_to_each_tasktracker_and_leaves_errors_and_large_jo
     for poll in [&small, &large] {
         executions(&api, poll).await;
     }
-    let polls = json!([
-        idle,
-        small,
-        large,
-        from("no spaces allowed", json!({})),
-        from("gone", json!({ "leave": true }))
-    ]);
+    let polls = json!([idle, small, large, from("", json!({})), from("gone", json!({ "leave": true }))]);
     let results = api.ok("PollMany", json!({ "polls": polls })).await["results"].clone();
     let delivered: Vec<_> =
         (0..5).map(|index| &results[index]["response"]).map(|it| it.is_object().then(|| tasks(it))).collect();
