@@ -37,6 +37,24 @@ type access struct {
 	lastTLS                   atomic.Pointer[tls.Config]
 }
 
+// accessSettings are equal for the clients that reach the same JobTrackers with the same credentials.
+type accessSettings struct {
+	addresses, caFile, certFile, keyFile, tokenFile, token string
+	mode                                                   TLSMode
+	baseTLS                                                *tls.Config
+}
+
+func (a *access) settings() accessSettings {
+	settings := accessSettings{
+		addresses: fmt.Sprint(a.addresses), mode: a.mode, baseTLS: a.baseTLS,
+		caFile: a.caFile, certFile: a.certFile, keyFile: a.keyFile, tokenFile: a.tokenFile,
+	}
+	if token := a.token.Load(); token != nil && a.tokenFile == "" {
+		settings.token = *token
+	}
+	return settings
+}
+
 // setupError is a TLS problem that retrying the same JobTracker does not solve.
 type setupError struct{ error }
 

@@ -101,9 +101,7 @@ func New(addresses string) *Client {
 func (c *Client) Close() {
 	if c.transport != nil {
 		c.transport.elections.Stop()
-		for _, pool := range c.transport.pools {
-			pool.CloseIdleConnections()
-		}
+		c.transport.closeIdleConnections()
 	}
 }
 

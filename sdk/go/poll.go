@@ -1,4 +1,4 @@
-// The messages of a poll.
+// The messages of a poll, and the other response that carries jobs.
 
 package raftsman
 
@@ -50,8 +50,20 @@ type push struct {
 	IsSecret        bool     `json:"secret_payload"`
 }
 
-// decode is like json.Unmarshal, which would scan each JSON payload twice. Until the rest is decoded, a payload's place holds its index.
-func (r *pollResponse) decode(text []byte) error {
+type completeResponse struct {
+	Answers []resultAck
+	Jobs    []*push
+}
+
+type jobsResponse interface{ decode(text []byte) error }
+
+func (r *pollResponse) decode(text []byte) error { return decodeWithJobs(text, r, &r.Jobs) }
+
+func (r *completeResponse) decode(text []byte) error { return decodeWithJobs(text, r, &r.Jobs) }
+
+// decodeWithJobs is like json.Unmarshal, which would scan each JSON payload twice. Until the rest is decoded, a payload's place holds
+// its index.
+func decodeWithJobs(text []byte, response any, jobs *[]*push) error {
 	const name = `"payload":`
 	var rest []byte
 	var payloads []json.RawMessage
@@ -64,10 +76,10 @@ func (r *pollResponse) decode(text []byte) error {
 			text = text[end:]
 		}
 	}
-	if err := json.Unmarshal(append(rest, text...), r); err != nil {
+	if err := json.Unmarshal(append(rest, text...), response); err != nil {
 		return err
 	}
-	for _, job := range r.Jobs {
+	for _, job := range *jobs {
 		if index, err := strconv.Atoi(string(job.Shown)); err == nil && index < len(payloads) {
 			job.Shown = payloads[index]
 		}

@@ -189,7 +189,7 @@ func (s *session) sendLines(ctx context.Context, execution string, log *logBuffe
 
 func (s *session) reportShared(ctx context.Context, logs [][]byte) ([]linesAck, error) {
 	var response struct{ Logs []linesAck }
-	if !s.attemptShared(ctx, "report", "logs", logs, "logs", &response) {
+	if !s.attemptShared(ctx, s.request("report", object{}, "logs"), "logs", logs, &response) {
 		return nil, errSendAlone
 	}
 	return response.Logs, nil
@@ -219,10 +219,13 @@ func (s *session) complete(result executionResult) error {
 		result.Origin = result.Origin.within(s.originBytesMax())
 	}
 	alone := func() (resultAck, error) {
-		var response struct{ Answers []resultAck }
-		request := s.request("complete", object{"results": []executionResult{result}}, "answers")
+		var response completeResponse
+		request := s.request("complete", object{"results": []executionResult{result}, "accepts_jobs": s.acceptsJobs()}, "answers")
 		request.count = 1
 		err := s.send(s.ctx, request, &response, 1)
+		if err == nil {
+			s.acceptAll(response.Jobs)
+		}
 		return append(response.Answers, resultAck{})[0], err
 	}
 	item, _ := json.Marshal(result) // It has only strings, numbers and bytes.
@@ -267,19 +270,20 @@ func (s *session) noteAck(result executionResult, ack resultAck) {
 }
 
 func (s *session) completeShared(ctx context.Context, results [][]byte) ([]resultAck, error) {
-	var response struct{ Answers []resultAck }
-	if !s.attemptShared(ctx, "complete", "results", results, "answers", &response) {
+	var response completeResponse
+	if !s.attemptShared(ctx, s.request("complete", object{"accepts_jobs": s.acceptsJobs()}, "answers"), "results", results, &response) {
 		return nil, errSendAlone
 	}
+	s.acceptAll(response.Jobs)
 	return response.Answers, nil
 }
 
 // attemptShared sends the list of several executions once, and reports whether the response's field has an entry for each. The cluster
 // deduplicates lines and results, so they can be sent again alone after any failure.
-func (s *session) attemptShared(ctx context.Context, route, list string, items [][]byte, field string, response any) bool {
-	start, _ := json.Marshal(s.request(route, object{}, field).body) // It has only strings and a number.
+func (s *session) attemptShared(ctx context.Context, request call, list string, items [][]byte, response any) bool {
+	start, _ := json.Marshal(request.body) // It has only strings, a number and a boolean.
 	start[len(start)-1] = ','
-	request := post(apiPath(route), withList(start, list, items), field)
+	request.body = withList(start, list, items)
 	request.count, request.isSingleAttempt, request.uploads = len(items), true, s.uploads
 	_, err := s.tracker.Client.transport.send(ctx, request, response)
 	return err == nil

@@ -25,8 +25,8 @@ func readResponse(request call, response *http.Response, text []byte, result any
 	excerpt := text
 	if status == http.StatusOK && request.accepts(text) {
 		var err error
-		if poll, ok := result.(*pollResponse); ok {
-			err = poll.decode(text)
+		if withJobs, ok := result.(jobsResponse); ok {
+			err = withJobs.decode(text)
 		} else {
 			err = json.Unmarshal(text, result)
 		}

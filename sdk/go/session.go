@@ -65,6 +65,8 @@ type session struct {
 	waitingPoll *pollRequest
 	// ended has the return reason of recent executions, or "" if they were completed.
 	ended recent[string]
+	// slots is the concurrency, which an operator can override.
+	slots int
 	// blocked counts the abandoned job functions that have not returned.
 	blocked                           int
 	limits                            limits
@@ -97,7 +99,7 @@ type verdict struct {
 func newSession(ctx context.Context, tracker *TaskTracker) *session {
 	s := &session{
 		tracker: tracker, logger: tracker.logger(), limits: defaultLimits, uploads: flow.NewWindow(), connected: make(chan struct{}),
-		running: map[string]*runningJob{}, owed: map[string]time.Time{}, returning: map[string]bool{},
+		running: map[string]*runningJob{}, owed: map[string]time.Time{}, returning: map[string]bool{}, slots: max(tracker.Slots, 1),
 	}
 	s.ctx, s.abort = context.WithCancelCause(context.WithoutCancel(ctx))
 	s.connecting, s.stopConnecting = context.WithCancel(s.ctx)
@@ -136,7 +138,10 @@ func (s *session) run(ctx context.Context) error {
 		s.logger.Warn("stopped without notifying the cluster, because no JobTracker responded in time")
 		err = nil
 	}
+	// With the mutex, the response to a result cannot start a job during the wait.
+	s.mutex.Lock()
 	s.close()
+	s.mutex.Unlock()
 	s.background.Wait()
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
@@ -185,23 +190,27 @@ func (s *session) hasBegunToDrain() bool {
 }
 
 func (s *session) pollUntilLeft() error {
-	for number, hasConnected := 1, false; ; number++ {
-		body, response := s.describe(number), pollResponse{Limits: defaultLimits}
+	group := joinPollGroup(s.tracker.Client.transport.access.settings())
+	defer group.leave()
+	for number, hasConnected, wasIdle := 1, false, false; ; number++ {
+		ctx, body := s.ctx, s.describe(number)
 		body.NoWait = !hasConnected
-		ctx, request := s.ctx, post(apiPath("poll"), body, "stop_working_after")
-		request.attemptTimeout, request.isFirstPoll = longPollTimeout, !hasConnected
-		heartbeat := s.heartbeatsFor(body)
-		request.onSlowDownload = func() {
-			s.postponeLeaving()
-			heartbeat()
-		}
 		if !hasConnected && !body.Draining {
 			ctx = s.connecting
 		}
-		sent, err := s.tracker.Client.persist(ctx, request, &response, func(err error) bool {
-			// A killed predecessor stays online for some seconds. A token that once worked may be in the middle of a rotation.
-			return s.retryIf(hasReason(err, "IDENTITY_IN_USE") || hasConnected && (isOutage(err) || s.tracker.Client.mayBeRotation(err)), err)
-		})
+		var (
+			response pollResponse
+			sent     time.Time
+			isShared bool
+			err      error
+		)
+		// A busy TaskTracker would make the others poll again for each job, and must not risk its lease on their request.
+		if wasIdle && len(body.Running)+len(body.Owed) == 0 && !body.Draining {
+			response, sent, isShared = group.poll(ctx, s.tracker.Client.transport, body)
+		}
+		if !isShared {
+			response, sent, err = s.pollAlone(ctx, body, hasConnected)
+		}
 		s.mutex.Lock()
 		s.waitingPoll = nil
 		s.mutex.Unlock()
@@ -223,9 +232,25 @@ func (s *session) pollUntilLeft() error {
 				s.tracker.Ready()
 			}
 		}
-		hasConnected = true
-		s.acceptAll(response)
+		hasConnected, wasIdle = true, len(response.Jobs) == 0
+		s.acceptAll(response.Jobs)
+		s.terminate(response)
 	}
+}
+
+func (s *session) pollAlone(ctx context.Context, body pollRequest, hasConnected bool) (pollResponse, time.Time, error) {
+	request, response := post(apiPath("poll"), body, "stop_working_after"), pollResponse{Limits: defaultLimits}
+	request.attemptTimeout, request.isFirstPoll = longPollTimeout, !hasConnected
+	heartbeat := s.heartbeatsFor(body)
+	request.onSlowDownload = func() {
+		s.postponeLeaving()
+		heartbeat()
+	}
+	sent, err := s.tracker.Client.persist(ctx, request, &response, func(err error) bool {
+		// A killed predecessor stays online for some seconds. A token that once worked may be in the middle of a rotation.
+		return s.retryIf(hasReason(err, "IDENTITY_IN_USE") || hasConnected && (isOutage(err) || s.tracker.Client.mayBeRotation(err)), err)
+	})
+	return response, sent, err
 }
 
 // heartbeatsFor returns a function that renews the lease in the background, with a copy of a poll in flight. It does nothing
@@ -239,7 +264,7 @@ func (s *session) heartbeatsFor(poll pollRequest) func() {
 		sent, err := s.tracker.Client.transport.send(s.ctx, request, &response)
 		if err == nil {
 			s.apply(response, sent)
-			s.acceptAll(pollResponse{Stop: response.Stop})
+			s.terminate(response)
 		}
 		// The session may have ended. The next poll reports any lasting problem.
 		isPaused.Store(err != nil && !isOutage(err))
@@ -290,6 +315,7 @@ func (s *session) apply(response pollResponse, sent time.Time) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	s.samples.apply(response)
+	s.slots = cmp.Or(response.Slots, s.slots)
 	if sent.Add(s.lease).Before(s.leaseUntil) {
 		return // The lease comes from a request that was sent later.
 	}
@@ -297,14 +323,26 @@ func (s *session) apply(response pollResponse, sent time.Time) {
 	s.leaseUntil, s.limits = sent.Add(s.lease), response.Limits
 }
 
-func (s *session) acceptAll(response pollResponse) {
+// acceptsJobs reports whether the response to a result may carry jobs.
+func (s *session) acceptsJobs() bool {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	if time.Now().Before(s.leaseUntil) {
-		for _, job := range response.Jobs {
-			s.accept(job, cmp.Or(response.Slots, max(s.tracker.Slots, 1)))
+	return time.Now().Before(s.leaseUntil) && !s.isDraining && !s.isDrainedByOperator.Load()
+}
+
+func (s *session) acceptAll(jobs []*push) {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if time.Now().Before(s.leaseUntil) && s.ctx.Err() == nil {
+		for _, job := range jobs {
+			s.accept(job)
 		}
 	}
+}
+
+func (s *session) terminate(response pollResponse) {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
 	for _, stop := range response.Stop {
 		if job := s.running[stop.Execution]; job != nil {
 			job.cancel(&terminationError{stop.Reason})
@@ -313,7 +351,7 @@ func (s *session) acceptAll(response pollResponse) {
 }
 
 // accept starts an execution or returns it. A redelivered execution is not started again. It requires the mutex.
-func (s *session) accept(job *push, slots int) {
+func (s *session) accept(job *push) {
 	if s.running[job.ID] != nil || !s.owed[job.ID].IsZero() || s.returning[job.ID] {
 		return
 	}
@@ -327,7 +365,7 @@ func (s *session) accept(job *push, slots int) {
 		reason = returnUnknownKind
 	case s.isDraining:
 		reason = returnDraining
-	case len(s.running) >= slots && s.occupiedSlots() >= slots:
+	case len(s.running) >= s.slots && s.occupiedSlots() >= s.slots:
 		reason = returnNoSlot
 	default:
 		s.start(job, handler)

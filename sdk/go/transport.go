@@ -201,6 +201,12 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 	}
 }
 
+func (t *transport) closeIdleConnections() {
+	for _, pool := range t.pools {
+		pool.CloseIdleConnections()
+	}
+}
+
 func jittered(backoff time.Duration) time.Duration {
 	return backoff/2 + rand.N(backoff/2)
 }
@@ -239,7 +245,7 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 	if request.isShared && !request.isIndivisible {
 		message.Header.Set("X-Raftsman-Shared", "1")
 	}
-	if _, isPoll := request.body.(pollRequest); isPoll {
+	if request.path == "/v1/poll" || request.path == "/v1/polls" {
 		message.Header.Set("X-Raftsman-Process", processNumber())
 	}
 	if request.submitter != "" {
@@ -276,8 +282,8 @@ func (t *transport) attempt(parent context.Context, index int, request call, bod
 		}
 		return failure
 	}
-	// The response to a long poll can be large, and has no plan.
-	if request.method == http.MethodPost && request.attemptTimeout != longPollTimeout {
+	// A response with jobs can be large, and has no plan.
+	if _, hasJobs := result.(jobsResponse); request.method == http.MethodPost && request.attemptTimeout != longPollTimeout && !hasJobs {
 		t.plans.add(t.logger, text.Bytes())
 	}
 	// Going to the leader saves the forwarding of later requests.

@@ -85,6 +85,11 @@ export class Access {
     return Boolean(this.#files.tokenFile);
   }
 
+  /** Equal for the instances that reach the same JobTrackers with the same credentials. */
+  get settings(): string {
+    return JSON.stringify([this.addresses, this.mode, this.#files, this.#token]);
+  }
+
   credentials(): Credentials {
     return this.#cached && performance.now() < this.#cached.until ? this.#cached.credentials : this.reload();
   }

@@ -68,7 +68,7 @@ export function exchange(message: Exchange, credentials: Credentials, agent: htt
   if (requestId) headers["idempotency-key"] = requestId;
   if (isShared) headers["x-raftsman-shared"] = "1";
   if (submitter) headers["x-raftsman-submitter"] = submitter;
-  if (path === "/v1/poll") headers[PROCESS_HEADER] = processNumber();
+  if (path === "/v1/poll" || path === "/v1/polls") headers[PROCESS_HEADER] = processNumber();
   if (credentials.token) headers.authorization = `Bearer ${credentials.token}`;
   let cleanUp = () => {};
   return new Promise<HttpResponse>((resolve, reject) => {
@@ -135,7 +135,7 @@ function writeBody(request: http.ClientRequest, body: Buffer | undefined, timer:
 }
 
 /** If the server behind an address has vanished, each of its pooled connections would cost another timeout. */
-function dropIdleConnections(agent: http.Agent, { host, port }: Address): void {
+export function dropIdleConnections(agent: http.Agent, { host, port }: Address): void {
   for (const [name, sockets = []] of Object.entries(agent.freeSockets)) {
     if (name.startsWith(`${host}:${port}:`)) for (const socket of [...sockets]) socket.destroy();
   }

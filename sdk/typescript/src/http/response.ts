@@ -30,6 +30,7 @@ const REQUIRED_FIELDS = Object.entries({
   "POST poll": "stop_working_after",
   "POST complete": "answers",
   "POST jobs": "outcome",
+  "POST polls": "results",
   "POST jobs/batch": "results",
   "POST report": "logs",
   "POST results": "results",
@@ -112,9 +113,9 @@ function isComplete(call: Call, response: Fields): boolean {
   const name = `${call.method} ${call.path.split("?")[0]}`;
   const field = REQUIRED_FIELDS.find(({ route }) => route.test(name))?.field;
   if (!field) return call.path !== "/v1/return" || !("error" in response);
-  // The response to a batch has one entry for each job or result.
-  const { jobs, results } = (call.body ?? {}) as { jobs?: unknown[]; results?: unknown[] };
-  const [batch, value] = [jobs ?? results, response[field]];
+  // The response to a batch has one entry for each job, result or poll.
+  const { jobs, results, polls } = (call.body ?? {}) as Record<string, unknown[] | undefined>;
+  const [batch, value] = [jobs ?? results ?? polls, response[field]];
   return batch ? Array.isArray(value) && value.length === batch.length : value != null;
 }
 

@@ -8,7 +8,7 @@ import { Log, type Logger } from "../logger.js";
 import { Cancellation, onAbort, pause, type Signal } from "../time.js";
 import { Access, type Address, type ConnectionOptions, type Credentials } from "./access.js";
 import { type Cluster, ElectionWatch, SUBSCRIBE_TIMEOUT_MS } from "./election.js";
-import { AttemptTimeout, type Exchange, exchange, type HttpResponse, LEADER_HEADER, SetupError } from "./exchange.js";
+import { AttemptTimeout, dropIdleConnections, type Exchange, exchange, type HttpResponse, LEADER_HEADER, SetupError } from "./exchange.js";
 import { type Planned, WarningLog } from "./plans.js";
 import { lastAnswer, lookUpAhead, lookup } from "./resolver.js";
 import { type Call, isOutage, readResponse } from "./response.js";
@@ -98,6 +98,19 @@ export class Transport {
 
   get hasTokenFile(): boolean {
     return this.#access.hasTokenFile;
+  }
+
+  get settings(): string {
+    return this.#access.settings;
+  }
+
+  /** Turns to the JobTracker that a transport with the same settings has found. */
+  follow(other: Transport): void {
+    this.#current = other.#current;
+  }
+
+  dropIdleConnections(): void {
+    for (const address of this.#access.addresses) for (const agent of [this.#plain, this.#secure]) dropIdleConnections(agent, address);
   }
 
   /** Returns what another thread needs to reach the JobTrackers, starting with the current one. None of them exposes the token. */

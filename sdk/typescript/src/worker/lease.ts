@@ -28,6 +28,11 @@ export class Lease implements Subscriber {
     return Number(Atomics.load(this.sharedUntil, 0));
   }
 
+  /** Whether new jobs may start. After the lease has expired, the cluster may have given them to another worker. */
+  get isHeld(): boolean {
+    return performance.now() < this.renewedAt + this.ms;
+  }
+
   open(): void {
     heartbeats.add(this);
   }

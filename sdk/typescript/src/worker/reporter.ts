@@ -8,11 +8,11 @@ import type { Fields } from "../http/json.js";
 import { exceedsProxyLimit, rejectsContent } from "../http/response.js";
 import { BACKOFF_MS_MIN, delayAfter, persist } from "../http/retry.js";
 import type { Log } from "../logger.js";
-import { pause } from "../time.js";
+import { onAbort, pause } from "../time.js";
 import { limitOrigin } from "./error-origin.js";
 import type { FailStore } from "./fail-store.js";
 import { cutEnd, JobLog, LINES_WAIT_MS_MAX, truncate } from "./job-log.js";
-import type { ErrorOrigin, ExecutionResult, PollResponse, ReturnReason } from "./protocol.js";
+import type { ErrorOrigin, ExecutionResult, PollResponse, Push, ReturnReason } from "./protocol.js";
 
 /** How long log lines wait to be batched. They are sent at once if an execution has ended. */
 const LOG_DELAY_MS = 100;
@@ -23,6 +23,19 @@ const REJECTION_BYTES_MAX = 4096;
 
 /** The limit for each text of an error's origin, until a poll reports the cluster's. */
 const ORIGIN_BYTES_MAX = 256;
+
+/** The session's part in the request for a result. */
+interface Receiver {
+  onAcknowledged(execution: string, outcome: string): void;
+  acceptsJobs(): boolean;
+  /** Gets the jobs that a response carries. */
+  onJobs(jobs: Push[]): void;
+}
+
+interface CompleteResponse {
+  answers: { execution: string; outcome: string }[];
+  jobs?: Push[];
+}
 
 export class Reporter {
   /** The results that the cluster has not acknowledged, by execution id and oldest first, each with its monotonic time. */
@@ -43,10 +56,10 @@ export class Reporter {
     private readonly send: <T>(route: string, fields: Fields) => Promise<T>,
     private readonly closed: AbortSignal,
     private readonly log: Log,
-    private readonly onAcknowledged: (execution: string, outcome: string) => void,
+    private readonly receiver: Receiver,
     private readonly store?: FailStore,
   ) {
-    closed.addEventListener("abort", () => clearTimeout(this.#timer));
+    onAbort(closed, () => clearTimeout(this.#timer));
   }
 
   /** Queues the results that an earlier process left on disk. */
@@ -212,12 +225,13 @@ export class Reporter {
   }
 
   async #complete(results: ExecutionResult[]): Promise<void> {
-    const response = await this.#call<{ answers: { execution: string; outcome: string }[] }>("complete", { results });
+    const response = await this.#call<CompleteResponse>("complete", { results, accepts_jobs: this.receiver.acceptsJobs() });
     if (!(response instanceof CallError)) {
       for (const { execution, outcome } of response.answers) {
-        this.onAcknowledged(execution, outcome);
+        this.receiver.onAcknowledged(execution, outcome);
         if (outcome === "STALE") this.log.write("warn", `the result of execution ${execution} was ignored because it is no longer current`);
       }
+      if (response.jobs) this.receiver.onJobs(response.jobs);
     } else if (results.some((result) => result.lines)) {
       // The lines may be what was rejected.
       throw response;

@@ -7,7 +7,7 @@ import { persist } from "../http/retry.js";
 import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Response, type Transport } from "../http/transport.js";
 import type { Log } from "../logger.js";
 import { LEAVE_TIMEOUT_MS, type Member, Recent } from "../member.js";
-import { milliseconds } from "../time.js";
+import { abortable, milliseconds } from "../time.js";
 import { Attempts } from "./attempts.js";
 import { type Completion, ExecutionScope, execute, type Runner } from "./execute.js";
 import type { FailStore } from "./fail-store.js";
@@ -17,6 +17,7 @@ import { Lease } from "./lease.js";
 import { DEFAULT_LIMITS, mergeLimits, type PollResponse, type Push, type ReturnReason } from "./protocol.js";
 import { Reporter } from "./reporter.js";
 import { Samples } from "./samples.js";
+import { SharedPolls } from "./shared-polls.js";
 import { type StepCall, StepChannel } from "./step-channel.js";
 import { isReturning } from "./stops.js";
 
@@ -57,6 +58,8 @@ interface Execution {
 
 interface Poll {
   poll_number: number;
+  running: string[];
+  owed: string[];
   draining: boolean;
   leave: boolean;
   samples?: object[];
@@ -83,6 +86,7 @@ export class Session {
   readonly #reporter: Reporter;
   readonly #lease: Lease;
   readonly #samples: Samples;
+  readonly #sharedPolls: SharedPolls;
   readonly #attempts = new Attempts();
   readonly #running = new Map<string, Execution>();
   /** Executions whose functions are still pending although the cluster no longer counts them. */
@@ -90,6 +94,10 @@ export class Session {
   /** Recently ended executions, each with its reason if it was returned. */
   readonly #ended = new Recent<ReturnReason | undefined>();
   #limits = DEFAULT_LIMITS;
+  /** The concurrency, which an operator can override. */
+  #slots = 0;
+  /** Whether the last poll succeeded and had no jobs. */
+  #wasIdle = false;
   /** Why the credentials of the last poll were rejected, until a poll succeeds. */
   #rejection?: string;
   /** The poll in flight, until its wait has been ended. */
@@ -107,7 +115,13 @@ export class Session {
     const { signal } = this.#closed;
     const send = async <T>(route: string, fields: Fields) =>
       (await transport.call<T>({ method: "POST", path: path(route), body: { ...member, ...fields }, signal, isSingleRound: true })).value;
-    this.#reporter = new Reporter(send, signal, log, (execution, outcome) => this.#attempts.acknowledge(execution, outcome), store);
+    const receiver = {
+      onAcknowledged: (execution: string, outcome: string) => this.#attempts.acknowledge(execution, outcome),
+      acceptsJobs: () => this.#lease.isHeld && !this.#isDraining && !this.#isDrainedByOperator,
+      onJobs: (jobs: Push[]) => this.#acceptAll(jobs),
+    };
+    this.#reporter = new Reporter(send, signal, log, receiver, store);
+    this.#sharedPolls = SharedPolls.join(transport);
     this.#lease = new Lease(transport, log, settings.eventLoopBlockMsMax, () => this.#enforceDeadlines());
     this.#samples = new Samples(() => ({ running: this.#running.size, slots: settings.concurrency, fail_store_bytes: store?.size() ?? 0 }));
   }
@@ -130,6 +144,7 @@ export class Session {
       if (this.#hasConnected) this.settings.log.write("error", `${cause} during shutdown, so results may be unreported`);
     } finally {
       this.#lease.close();
+      this.#sharedPolls.leave();
       this.#closed.abort();
       for (const execution of this.#running.values()) stop(execution, "DISCONNECTED");
     }
@@ -181,9 +196,12 @@ export class Session {
 
   /** Sends one poll, which is also the heartbeat. Returns the next one if the session continues. */
   async #poll(poll: Poll): Promise<Poll | undefined> {
-    const { concurrency } = this.settings;
+    const { concurrency, transport } = this.settings;
     this.#waitingPoll = this.#hasConnected ? poll : undefined;
-    const response = await this.#sendPoll(this.#hasConnected ? poll : { ...poll, no_wait: true });
+    // A busy worker would make the others poll again for each job, and must not risk its lease on their request.
+    const isIdle = this.#wasIdle && !poll.running.length && !poll.owed.length && !poll.draining;
+    let response = isIdle ? await abortable(this.#sharedPolls.send(transport, poll), this.#closed.signal) : undefined;
+    response ??= await this.#sendPoll(this.#hasConnected ? poll : { ...poll, no_wait: true });
     this.#waitingPoll = undefined;
     if (poll.leave) return undefined;
     // An aborted poll may have opened a session, which the next one leaves.
@@ -199,9 +217,9 @@ export class Session {
     if (value.drain?.leave) this.drain(Infinity);
     if (!this.#hasConnected) this.settings.onConnected();
     this.#hasConnected = true;
-    // After the lease has expired, the cluster may have given these jobs to another worker.
-    const hasLease = performance.now() < this.#lease.renewedAt + this.#lease.ms;
-    if (hasLease) for (const push of value.jobs ?? []) this.#accept(push, value.slots || concurrency);
+    this.#slots = value.slots || concurrency;
+    this.#wasIdle = !value.jobs?.length;
+    this.#acceptAll(value.jobs ?? []);
     this.#terminate(value);
     const next = this.#nextPoll(poll.poll_number + 1);
     // The new jobs' functions start in promise callbacks, which must not wait while Node prepares a request.
@@ -290,9 +308,13 @@ export class Session {
     this.settings.log.write("error", `${rejection} (${error.message}), so it gets no jobs; ${fix}`);
   }
 
+  #acceptAll(jobs: Push[]): void {
+    if (this.#lease.isHeld && !this.#closed.signal.aborted) for (const push of jobs) this.#accept(push);
+  }
+
   /** Starts an execution or returns it to the cluster. A redelivered execution is not started again. */
-  #accept(push: Push, slots: number): void {
-    const id = push.execution;
+  #accept(push: Push): void {
+    const [id, slots] = [push.execution, this.#slots];
     if (this.#running.has(id) || this.#reporter.unacknowledged.has(id) || this.#reporter.returning.has(id)) return;
     const runner = this.settings.runners.get(push.kind);
     if (this.#ended.has(id)) {

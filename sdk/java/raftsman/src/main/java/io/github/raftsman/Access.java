@@ -2,6 +2,8 @@ package io.github.raftsman;
 
 import java.nio.file.Path;
 import java.nio.file.Paths;
+import java.util.Arrays;
+import java.util.List;
 import java.util.Objects;
 
 /**
@@ -139,6 +141,11 @@ public final class Access {
                 hasCertificate ? keyFile : path(environment, "RAFTSMAN_KEY_FILE"),
                 hasToken || tokenFile != null ? token : environment.get("RAFTSMAN_TOKEN"),
                 tokenFile);
+    }
+
+    /** Returns a value that is equal for equal settings. */
+    List<Object> settings() {
+        return Arrays.asList(addresses, tls, caFile, certFile, keyFile, token, tokenFile);
     }
 
     private static Path path(Environment environment, String name) {

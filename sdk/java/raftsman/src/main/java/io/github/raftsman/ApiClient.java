@@ -177,7 +177,7 @@ final class ApiClient implements Closeable {
             return (key == null ? "" : "idempotency-key: " + key + "\r\n")
                     + (submitter == null ? "" : "x-raftsman-submitter: " + submitter + "\r\n")
                     + (maySplit() ? "x-raftsman-shared: 1\r\n" : "")
-                    + (path.equals("/v1/poll") ? Ids.ProcessHeader.LINE : "");
+                    + (path.equals("/v1/poll") || path.equals(SharedPolls.PATH) ? Ids.ProcessHeader.LINE : "");
         }
 
         /** Returns whether the body of a success response is what the cluster returns for this request. */

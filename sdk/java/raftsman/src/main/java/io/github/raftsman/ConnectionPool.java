@@ -30,6 +30,9 @@ final class ConnectionPool implements Closeable {
     /** A leader that gave no response is not preferred for this long, because only its peers may be able to reach it. */
     private static final Duration UNREACHABLE_FOR = Duration.ofMinutes(5);
 
+    /** Equal for the pools that reach the same JobTrackers with the same credentials. */
+    final List<Object> settings;
+
     private final List<Address> addresses;
     private final Dialer dialer;
     private final Set<HttpConnection> open =
@@ -46,6 +49,7 @@ final class ConnectionPool implements Closeable {
 
     ConnectionPool(Access access) {
         Access resolved = access.withDefaultsFrom(Access.Environment.OF_PROCESS);
+        this.settings = resolved.settings();
         this.addresses = Address.list(resolved.addresses);
         this.dialer = new Dialer(resolved, addresses);
         // Start at a random address to spread clients across the JobTrackers.
@@ -86,6 +90,18 @@ final class ConnectionPool implements Closeable {
         if (addresses.get(current) == failed) {
             switchTo(at(current + 1));
         }
+    }
+
+    /** Switches to the JobTracker that a pool with the same settings has found. */
+    void follow(ConnectionPool other) {
+        Address address = at(other.addresses.indexOf(other.current()));
+        synchronized (this) {
+            switchTo(address);
+        }
+    }
+
+    synchronized void dropIdle() {
+        dropIdle(current());
     }
 
     /** Moves the waiting attempts to the leader. There may have been no election, but the leader is a safe choice. */

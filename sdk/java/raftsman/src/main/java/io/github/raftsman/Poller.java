@@ -2,6 +2,8 @@ package io.github.raftsman;
 
 import java.io.IOException;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -9,6 +11,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Supplier;
 
 /**
  * The TaskTracker's long-poll loop. Each poll is a heartbeat and lists the executions that the TaskTracker holds. Each
@@ -41,6 +44,12 @@ final class Poller {
     /** When the request that obtained the lease was sent. */
     private long leaseStart = MonotonicClock.now();
 
+    /** Whether the last poll succeeded and had no jobs. */
+    private boolean wasIdle;
+    /** The executions that the last poll delivered. */
+    private List<String> previousJobs = Collections.emptyList();
+
+    private volatile int logBytesMax;
     private volatile long leaseDeadline;
     private volatile long downloadingUntil = MonotonicClock.now();
     private volatile boolean hasResponse;
@@ -70,8 +79,8 @@ final class Poller {
         /** Called for each poll response. */
         void onResponse();
 
-        /** Starts an execution. Returns false if it is a duplicate of one that was already started. */
-        boolean start(Map<String, Object> push, int logBytesMax);
+        /** Starts an execution, unless it is a duplicate of one that was already started. */
+        void start(Map<String, Object> push, int logBytesMax);
 
         void stop(String execution, String reason, Duration grace);
 
@@ -147,24 +156,22 @@ final class Poller {
      * @throws RaftsmanException if the cluster rejects the TaskTracker permanently
      */
     void run() throws InterruptedException {
+        SharedPolls shared = SharedPolls.join(api.pool());
+        try {
+            pollUntilLeft(shared);
+        } finally {
+            shared.leave();
+        }
+    }
+
+    private void pollUntilLeft(SharedPolls shared) throws InterruptedException {
         boolean hasLeft = false;
         boolean isIdentityInUse = false;
         while (!hasLeft) {
             long pollNumber = lastPollNumber.incrementAndGet();
-            boolean[] isFinalPoll = new boolean[1];
-            ApiClient.Request poll = pollRequest(pollNumber, isFinalPoll);
-            Runnable heartbeat = heartbeatsFor(pollNumber);
-            poll.onSlowDownload = () -> {
-                downloadingUntil = MonotonicClock.deadlineAfter(DOWNLOAD_SILENCE_MAX);
-                heartbeat.run();
-            };
             try {
-                Map<String, Object> response = retries.send(poll, () -> attemptEnded.countDown());
-                hasLeft = isFinalPoll[0];
+                hasLeft = !pollShared(shared, pollNumber) && pollAlone(pollNumber);
                 isIdentityInUse = false;
-                if (!hasLeft) {
-                    handleResponse(response, poll.sentAt);
-                }
             } catch (ConflictException e) {
                 if (!isIdentityInUse) {
                     isIdentityInUse = true;
@@ -225,20 +232,48 @@ final class Poller {
         }
     }
 
-    private ApiClient.Request pollRequest(long pollNumber, boolean[] isFinalPoll) {
+    /** Returns false if the poll must be sent alone. */
+    private boolean pollShared(SharedPolls shared, long pollNumber) throws InterruptedException {
+        // A busy TaskTracker would make the others poll again for each job, and must not risk its lease on their
+        // request.
+        boolean isIdle = wasIdle && executions.isEmpty() && !owner.isDraining();
+        wasIdle = false;
+        if (!isIdle) {
+            return false;
+        }
+        SharedPolls.Poll poll = new SharedPolls.Poll(api, body(pollNumber, false));
+        if (!shared.send(poll)) {
+            return false;
+        }
+        handleResponse(poll.response, poll.sentAt);
+        return true;
+    }
+
+    /** Returns whether the TaskTracker has left. */
+    private boolean pollAlone(long pollNumber) throws InterruptedException {
+        boolean[] isFinalPoll = new boolean[1];
+        ApiClient.Request poll = request("/v1/poll", () -> {
+            if (attemptEnded.getCount() == 0) {
+                attemptEnded = new CountDownLatch(1);
+            }
+            isFinalPoll[0] = owner.isDraining() && executions.isEmpty();
+            return Json.write(body(pollNumber, isFinalPoll[0]));
+        });
+        Runnable heartbeat = heartbeatsFor(pollNumber);
+        poll.onSlowDownload = () -> {
+            downloadingUntil = MonotonicClock.deadlineAfter(DOWNLOAD_SILENCE_MAX);
+            heartbeat.run();
+        };
+        Map<String, Object> response = retries.send(poll, () -> attemptEnded.countDown());
+        if (!isFinalPoll[0]) {
+            handleResponse(response, poll.sentAt);
+        }
+        return isFinalPoll[0];
+    }
+
+    static ApiClient.Request request(String path, Supplier<String> body) {
         return new ApiClient.Request(
-                "POST",
-                "/v1/poll",
-                null,
-                () -> {
-                    if (attemptEnded.getCount() == 0) {
-                        attemptEnded = new CountDownLatch(1);
-                    }
-                    isFinalPoll[0] = owner.isDraining() && executions.isEmpty();
-                    return Json.write(body(pollNumber, isFinalPoll[0]));
-                },
-                READ_TIMEOUT,
-                MonotonicClock.deadlineAfter(Duration.ofDays(36_500)));
+                "POST", path, null, body, READ_TIMEOUT, MonotonicClock.deadlineAfter(Duration.ofDays(36_500)));
     }
 
     /** Renews the lease while the response to a poll is downloading, unless a heartbeat is in flight or was rejected. */
@@ -300,26 +335,39 @@ final class Poller {
         progressMessageBytesMax = (int) Json.number(limits, "progress_message_bytes_max", 0);
         executions.acknowledgeSamples(response);
         isDrainedByOperator = Boolean.TRUE.equals(drain.get("draining"));
+        logBytesMax = (int) Json.number(limits, "biz_log_bytes_max", 64 << 10);
         hasResponse = true;
         owner.onResponse();
-        int logBytesMax = (int) Json.number(limits, "biz_log_bytes_max", 64 << 10);
-        List<Map<String, Object>> jobs = Json.objects(response, "jobs");
-        boolean isNew = jobs.isEmpty();
-        // After the lease has expired, the cluster may have given these jobs to another TaskTracker.
-        if (!isCutOff()) {
-            for (Map<String, Object> job : jobs) {
-                isNew |= owner.start(job, logBytesMax);
-            }
-        }
+        List<String> jobs = startJobs(response);
+        wasIdle = jobs.isEmpty();
         stopExecutions(response);
         if (Boolean.TRUE.equals(drain.get("leave"))) {
             owner.drainAndLeave(Json.text(drain, "reason", ""));
         }
-        if (!isNew) {
-            // No job of this response was started, so it is stale. Pause to avoid a busy loop if the server keeps
-            // sending it.
+        // Pause to avoid a busy loop if the server keeps sending the same jobs.
+        if (!jobs.isEmpty() && jobs.equals(previousJobs)) {
             Thread.sleep(STALE_RESPONSE_DELAY_MS);
         }
+        previousJobs = jobs;
+    }
+
+    /** Returns whether the response to a result may carry jobs. */
+    boolean acceptsJobs() {
+        return hasResponse && !isCutOff() && !owner.isDraining() && !isDrainedByOperator;
+    }
+
+    /** Starts the new jobs in the response to a poll or a result. Returns the execution ids of all its jobs. */
+    List<String> startJobs(Map<String, Object> response) {
+        List<String> tokens = new ArrayList<>();
+        // After the lease has expired, the cluster may have given these jobs to another TaskTracker.
+        boolean hasLease = !isCutOff() && !api.pool().isClosed();
+        for (Map<String, Object> job : Json.objects(response, "jobs")) {
+            tokens.add(Json.text(job, "execution", ""));
+            if (hasLease) {
+                owner.start(job, logBytesMax);
+            }
+        }
+        return tokens;
     }
 
     /** Does nothing if a request that was sent later has already renewed the lease. */

@@ -158,14 +158,23 @@ final class Reporter {
     private void complete(List<Completion> batch) {
         List<Map<String, Object>> results = new ArrayList<>();
         batch.forEach(completion -> results.add(completion.resultFor(poller.originBytesMax())));
-        ApiClient.Request request = request("complete", Collections.singletonMap("results", results));
-        for (Map<String, Object> entry : Json.objects(send(request.expecting("answers", batch.size())), "answers")) {
+        Map<String, Object> body = new LinkedHashMap<>();
+        body.put("results", results);
+        body.put("accepts_jobs", poller.acceptsJobs());
+        Map<String, Object> response = send(request("complete", body).expecting("answers", batch.size()));
+        for (Map<String, Object> entry : Json.objects(response, "answers")) {
             String outcome = Json.text(entry, "outcome", "");
             executions.attempts.acknowledge(Json.text(entry, "execution", ""), outcome);
             if (outcome.equals("STALE")) {
                 LOG.info("the result of execution " + entry.get("execution")
                         + " is stale: another execution has taken over the run");
             }
+        }
+        try {
+            poller.startJobs(response);
+        } catch (IllegalArgumentException e) {
+            // A poll delivers the jobs again.
+            LOG.error("cannot parse the jobs in the response to a result", e);
         }
     }
 

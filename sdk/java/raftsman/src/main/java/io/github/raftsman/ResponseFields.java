@@ -21,6 +21,7 @@ final class ResponseFields {
         BY_POST_PATH.put("/v1/jobs/batch", "results");
         BY_POST_PATH.put(SharedWaits.PATH, "results");
         BY_POST_PATH.put("/v1/poll", "session_id");
+        BY_POST_PATH.put(SharedPolls.PATH, "results");
         BY_POST_PATH.put("/v1/complete", "answers");
         BY_POST_PATH.put("/v1/report", "logs");
         BY_POST_PATH.put("/v1/emit", "items");

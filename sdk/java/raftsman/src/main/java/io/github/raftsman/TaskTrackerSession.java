@@ -488,7 +488,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     }
 
     @Override
-    public boolean start(Map<String, Object> push, int logBytesMax) {
+    public void start(Map<String, Object> push, int logBytesMax) {
         JobRunner runner = runners.getOrDefault(Json.text(push, "kind", ""), fallbackRunner);
         Execution execution = new Execution(push, runner, logBytesMax, this);
 
@@ -497,12 +497,12 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         synchronized (this) {
             isTooLate = isDraining;
             if (!executions.add(execution)) {
-                return false;
+                return;
             }
         }
         if (isTooLate || runner == null) {
             executions.complete(Completion.unstarted(execution, isTooLate ? "DRAINING" : "UNKNOWN_KIND"));
-            return true;
+            return;
         }
         try {
             threads.execute(essential(() -> complete(executions.attempts.run(execution))));
@@ -510,7 +510,6 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             LOG.error("cannot start a thread for " + execution + "; returning it to the cluster", e);
             executions.complete(Completion.unstarted(execution, "NO_SLOT"));
         }
-        return true;
     }
 
     @Override
