@@ -9,8 +9,11 @@ link_dev_dependencies
 
 if [ "${1:-}" = package ]; then
     rm -rf dist
-    node_modules/.bin/tsc -p tsconfig.package.json --outDir dist/esm >&2
-    node_modules/.bin/tsc -p tsconfig.package.json --outDir dist/cjs --module commonjs --moduleResolution bundler --noCheck >&2
+    node_modules/.bin/tsc -p tsconfig.package.json --outDir dist/modules --declarationDir dist/esm >&2
+    cp dist/modules/worker/isolation/main.mjs dist/esm/worker/isolation
+    cp -R dist/esm dist/cjs
+    node_modules/.bin/rolldown --config rolldown.config.mjs > /dev/null
+    rm -r dist/modules
     echo '{ "type": "commonjs" }' > dist/cjs/package.json
 else
     node_modules/.bin/tsc -p conformance

@@ -1,10 +1,10 @@
 /** One HTTP request to one JobTracker, and the conversion of its failures to errors. */
-import * as http from "node:http";
-import * as https from "node:https";
+import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { CallError, messageOf } from "../errors.js";
 import { PROCESS_HEADER, processNumber } from "../process.js";
 import { onAbort, type Signal } from "../time.js";
 import type { Address, Credentials } from "./access.js";
+import { http, https } from "./modules.js";
 import { type AttemptLimits, ProgressTimer } from "./progress-timer.js";
 
 /** Pass it on as it is, because each copy by a spread measurably delays a lone job. */
@@ -26,7 +26,7 @@ export interface Exchange extends AttemptLimits {
 export interface EventStream {
   readTimeoutMs: number;
   /** An exception ends the exchange. */
-  onLine(line: string, headers: http.IncomingHttpHeaders): void;
+  onLine(line: string, headers: IncomingHttpHeaders): void;
 }
 
 /** Names the leader in a follower's responses. */
@@ -34,7 +34,7 @@ export const LEADER_HEADER = "x-raftsman-leader";
 
 export interface HttpResponse {
   status: number;
-  headers: http.IncomingHttpHeaders;
+  headers: IncomingHttpHeaders;
   text: string;
 }
 
@@ -57,7 +57,7 @@ const PIECE_BYTES = 64 << 10;
 const SLOW_DOWNLOAD_INTERVAL_MS = 500;
 
 /** Sends the request. It rejects with a `CallError` if there is no complete response. */
-export function exchange(message: Exchange, credentials: Credentials, agent: http.Agent): Promise<HttpResponse> {
+export function exchange(message: Exchange, credentials: Credentials, agent: Agent): Promise<HttpResponse> {
   const { address, method, path, body, requestId, isShared, submitter, signal, stream, onSlowDownload } = message;
   const isTls = agent instanceof https.Agent;
   if (credentials.token && !isTls && !address.isLoopback) {
@@ -123,7 +123,7 @@ export function exchange(message: Exchange, credentials: Credentials, agent: htt
   }).finally(() => cleanUp());
 }
 
-function writeBody(request: http.ClientRequest, body: Buffer | undefined, timer: ProgressTimer): void {
+function writeBody(request: ClientRequest, body: Buffer | undefined, timer: ProgressTimer): void {
   if (!body || body.length <= PIECE_BYTES) {
     request.end(body);
     return;
@@ -135,13 +135,13 @@ function writeBody(request: http.ClientRequest, body: Buffer | undefined, timer:
 }
 
 /** If the server behind an address has vanished, each of its pooled connections would cost another timeout. */
-export function dropIdleConnections(agent: http.Agent, { host, port }: Address): void {
+export function dropIdleConnections(agent: Agent, { host, port }: Address): void {
   for (const [name, sockets = []] of Object.entries(agent.freeSockets)) {
     if (name.startsWith(`${host}:${port}:`)) for (const socket of [...sockets]) socket.destroy();
   }
 }
 
-function readLines(response: http.IncomingMessage, stream: EventStream, fail: (error: Error) => void): void {
+function readLines(response: IncomingMessage, stream: EventStream, fail: (error: Error) => void): void {
   let unfinished = "";
   response.setEncoding("utf8").on("data", (chunk: string) => {
     const lines = (unfinished + chunk).split("\n");

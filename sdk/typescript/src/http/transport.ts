@@ -1,7 +1,5 @@
 /** Retries each request on the next JobTracker, with the same body and idempotency key, until one responds. */
 import type { LookupAddress } from "node:dns";
-import * as http from "node:http";
-import * as https from "node:https";
 import type { LookupFunction } from "node:net";
 import { CallError, isDenied } from "../errors.js";
 import { Log, type Logger } from "../logger.js";
@@ -9,6 +7,7 @@ import { Cancellation, onAbort, pause, type Signal } from "../time.js";
 import { Access, type Address, type ConnectionOptions, type Credentials } from "./access.js";
 import { type Cluster, ElectionWatch, SUBSCRIBE_TIMEOUT_MS } from "./election.js";
 import { AttemptTimeout, dropIdleConnections, type Exchange, exchange, type HttpResponse, LEADER_HEADER, SetupError } from "./exchange.js";
+import { http, https } from "./modules.js";
 import { type Planned, WarningLog } from "./plans.js";
 import { lastAnswer, lookUpAhead, lookup } from "./resolver.js";
 import { type Call, isOutage, readResponse } from "./response.js";

@@ -14,8 +14,11 @@ const FRAMES_MAX = 200;
 const FRAME_CHARS_MAX = 2048;
 const LINE_MAX = 2 ** 32 - 1;
 
-/** The SDK is outside `node_modules` if it is linked. In a bundle, it has no directory of its own. */
-export const SDK_DIRECTORY = /^(.*[/\\])worker[/\\]error-origin\.[jt]s$/.exec(framesOf(new Error())[0]?.location ?? "")?.[1];
+/** This file in the sources, or the chunk of the package that contains it. */
+const OWN_FILE = /^(.*[/\\])(worker[/\\]error-origin|raftsman-chunk-[\w-]+)\.[jt]s$/;
+
+/** The SDK is outside `node_modules` if it is linked. In an application's bundle, it has no directory of its own. */
+export const SDK_DIRECTORY = OWN_FILE.exec(framesOf(new Error())[0]?.location ?? "")?.[1];
 
 /** Returns the innermost frame of the application, if the stack has one. */
 export function applicationOrigin(thrown: unknown): ErrorOrigin | undefined {
