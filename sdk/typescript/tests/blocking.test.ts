@@ -71,6 +71,16 @@ it("keeps the jobs of all its workers through one long block with one thread, an
   assert.ok(Number(sent?.time) >= blockEnd, "the job was dispatched to the blocked process");
 });
 
+it("keeps its lease through a block that begins while the timer is slow", async (t) => {
+  const { client, newWorker } = fixture(t);
+  await newWorker()
+    .handle(task, ({ params }) => void block(Number(params.ms ?? 0)))
+    .start();
+  await (await client.submit(task)).wait();
+  const job = await client.submit(task, undefined, { delay: "3s", params: { ms: "8000" } });
+  assert.equal((await job.wait()).attempts, 1);
+});
+
 it("gives a job that timed out during a block its grace periods afterwards", async (t) => {
   const results: NonNullable<Body["results"]> = [];
   const jobs = [{ execution: "1", run_id: "1.0/0", kind: "task", attempt: 1, run_timeout: "1ms" }];

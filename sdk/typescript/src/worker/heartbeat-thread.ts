@@ -12,12 +12,12 @@ const now = () => Number(process.hrtime.bigint()) / 1e6 - origin;
 const read = (shared) => Number(Atomics.load(shared, 0));
 const leases = new Map();
 let sending = 0;
-const sleeper = new Int32Array(new SharedArrayBuffer(4));
 
 // The thread sleeps outside its event loop. Otherwise each announced poll would wake it, just when a job is about to start.
 (function loop() {
   while (sending === 0) {
-    Atomics.wait(sleeper, 0, 0, ${CHECK_INTERVAL_MS});
+    const tick = Atomics.load(loopTick, 0);
+    Atomics.wait(loopTick, 0, tick, Math.max(Number(tick) + ${BLOCKED_MS_MIN} - now(), ${CHECK_INTERVAL_MS}));
     check();
   }
   setTimeout(() => (check(), loop()), ${CHECK_INTERVAL_MS});

@@ -21,11 +21,13 @@ export interface Subscriber {
   readonly blockMsMax: number;
   /** Returns the poll to repeat and how to send it, as JSON, if there is one. */
   announcement(): string | undefined;
-  /** Gets the monotonic times of the previous tick and of this one. */
-  onTick(previous: number, now: number): void;
+  /** Gets the monotonic times of the previous tick and of this one. Returns whether it has deadlines to watch. */
+  onTick(previous: number, now: number): boolean;
 }
 
 const TICK_MS = 100;
+/** Waking up is most of an idle process's work, so the timer and the thread slow down once no worker has had a deadline for this long. */
+const IDLE_TICK_MS = 1000;
 
 /** A thread of the SDK must not load the application's preloaded modules and loaders again. */
 export function withoutPreloads(): { execArgv: string[]; env: NodeJS.ProcessEnv } {
@@ -39,9 +41,12 @@ export function sharedNumber(): BigInt64Array {
 
 class Heartbeats {
   readonly #ids = new Map<Subscriber, number>();
+  /** The time of the last tick. While the timer is slow, it is ahead, so that a longer pause is not taken for a block. */
   readonly #loopTick = sharedNumber();
   #lastId = 0;
   #ticker?: NodeJS.Timeout;
+  #intervalMs = 0;
+  #busyAt = 0;
   #thread?: Thread;
   #port?: MessagePort;
   #hasStarted = false;
@@ -49,9 +54,16 @@ class Heartbeats {
   add(subscriber: Subscriber): void {
     this.#ids.set(subscriber, ++this.#lastId);
     this.#introduce(subscriber);
-    if (this.#ticker) return;
-    Atomics.store(this.#loopTick, 0, BigInt(Math.floor(performance.now())));
-    this.#ticker = setInterval(() => this.#tick(), TICK_MS);
+    this.wake();
+  }
+
+  /** Call this when a subscriber gets a deadline. */
+  wake(): void {
+    if (this.#intervalMs === TICK_MS || this.#ids.size === 0) return;
+    this.#busyAt = Math.floor(performance.now());
+    this.#setInterval(TICK_MS);
+    Atomics.store(this.#loopTick, 0, BigInt(this.#busyAt));
+    Atomics.notify(this.#loopTick, 0);
   }
 
   remove(subscriber: Subscriber): void {
@@ -60,7 +72,7 @@ class Heartbeats {
     if (this.#ids.size > 0) return;
     clearInterval(this.#ticker);
     this.#stopThread();
-    [this.#ticker, this.#hasStarted] = [undefined, false];
+    [this.#intervalMs, this.#hasStarted] = [0, false];
   }
 
   /** Gives the thread the subscriber's current poll. */
@@ -69,8 +81,10 @@ class Heartbeats {
     if (announced) this.#port?.postMessage({ id: this.#ids.get(subscriber), announced });
   }
 
-  /** Starts the thread once. */
-  startThread(log: Log): void {
+  /** Call this before a job starts. It starts the thread once. */
+  watchJob(log: Log): void {
+    this.wake();
+    this.#busyAt = performance.now();
     if (this.#hasStarted) return;
     this.#hasStarted = true;
     const fail = (error: unknown) => {
@@ -102,10 +116,17 @@ class Heartbeats {
     [this.#thread, this.#port] = [undefined, undefined];
   }
 
+  #setInterval(ms: number): void {
+    clearInterval(this.#ticker);
+    [this.#ticker, this.#intervalMs] = [setInterval(() => this.#tick(), ms), ms];
+  }
+
   #tick(): void {
     const now = Math.floor(performance.now());
-    const previous = Number(Atomics.exchange(this.#loopTick, 0, BigInt(now)));
-    for (const subscriber of this.#ids.keys()) subscriber.onTick(previous, now);
+    const previous = Number(Atomics.load(this.#loopTick, 0));
+    for (const subscriber of this.#ids.keys()) if (subscriber.onTick(previous, now)) this.#busyAt = now;
+    if (this.#intervalMs === TICK_MS && now - this.#busyAt > IDLE_TICK_MS) this.#setInterval(IDLE_TICK_MS);
+    Atomics.store(this.#loopTick, 0, BigInt(now + this.#intervalMs - TICK_MS));
   }
 }
 

@@ -16,12 +16,12 @@ export class Lease implements Subscriber {
   #poll?: object;
   #idleAnnouncedAt = -Infinity;
 
-  /** While the lease is open, `onLoopRunning` is called several times per second. */
+  /** While the lease is open, `onLoopRunning` is called at intervals. They are short as long as it returns true. */
   constructor(
     private readonly transport: Transport,
     private readonly log: Log,
     readonly blockMsMax: number,
-    private readonly onLoopRunning: () => void,
+    private readonly onLoopRunning: () => boolean,
   ) {}
 
   get until(): number {
@@ -43,7 +43,12 @@ export class Lease implements Subscriber {
 
   /** Call this before a job starts. */
   watchEventLoop(): void {
-    heartbeats.startThread(this.log);
+    heartbeats.watchJob(this.log);
+  }
+
+  /** Call this when a drain begins. */
+  watchDrain(): void {
+    heartbeats.wake();
   }
 
   /** Records a successful poll, unless one that was sent later has already succeeded. */
@@ -72,13 +77,13 @@ export class Lease implements Subscriber {
   }
 
   /** Logs a block that has ended the lease. */
-  onTick(previous: number, now: number): void {
+  onTick(previous: number, now: number): boolean {
     const blockedMs = now - previous;
     if (blockedMs >= this.ms / 2 && previous < this.until && this.until <= now) {
       const problem = `the event loop was blocked for ${blockedMs} ms, so the worker lost its lease of ${this.ms} ms`;
       const limit = blockedMs > this.blockMsMax ? `, or raise eventLoopBlockMax (${this.blockMsMax} ms)` : "";
       this.log.write("error", `${problem} and its jobs may run again; run long computations with handleIsolated${limit}`);
     }
-    this.onLoopRunning();
+    return this.onLoopRunning();
   }
 }

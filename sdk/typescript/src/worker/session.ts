@@ -154,6 +154,7 @@ export class Session {
   drain(timeoutMs: number): void {
     this.#drainUntil = Math.min(this.#drainUntil, performance.now() + timeoutMs);
     this.#isDraining = true;
+    this.#lease.watchDrain();
     this.#endOutdatedWait();
   }
 
@@ -398,8 +399,9 @@ export class Session {
     this.#reporter.queueReturn(execution, reason, log);
   }
 
-  #enforceDeadlines(): void {
-    if (this.#running.size === 0 && !this.#isDraining) return;
+  /** Returns whether the session has any deadline. */
+  #enforceDeadlines(): boolean {
+    if (this.#running.size === 0 && !this.#isDraining) return false;
     const now = performance.now();
     const grace = milliseconds(this.#limits.terminate_grace);
     for (const execution of this.#running.values()) {
@@ -422,6 +424,7 @@ export class Session {
     this.#idleSince = this.#isDrained() ? Math.min(this.#idleSince, now) : Infinity;
     if (now >= this.#idleSince + FIRST_POLL_WAIT_MS && !this.#hasSeenSlowDownload) this.#connecting.abort();
     if (now >= Math.min(this.#idleSince, this.#drainUntil + DRAIN_GRACE_MS) + LEAVE_TIMEOUT_MS) this.#closed.abort();
+    return true;
   }
 
   #failBlocked(execution: Execution): void {
