@@ -41,7 +41,7 @@ unexport MAKEFLAGS
 .PHONY: dev demo build test test-rest lint fix install setup
 .PHONY: proto docs package release
 .PHONY: test-all rehearse advisories check-targets
-.PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-celery test-celery-upstream test-examples test-http-calls test-upgrade test-package test-containers test-monitoring test-git long
+.PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-celery test-celery-upstream test-examples test-http-calls test-outbox test-outbox-faults test-upgrade test-package test-containers test-monitoring test-git long
 .PHONY: jepsen jepsen-long jepsen-coverage simulation liveness test-damage failpoints planted soak fuzz fuzz-http
 .PHONY: bench
 .PHONY: jepsen-simulated jepsen-clusters dist clippy test-runner debug-binary jst fault-binaries simulation-binary
@@ -129,7 +129,7 @@ test-upgrade: $(if $(BINARY),,build) jst ## check the data of all releases and t
 
 # The parts run one at a time, and a failure does not stop the later ones.
 LONG_CHECKS := test-slow test-upgrade-all test-sdk test-celery test-examples test-console test-package test-containers rehearse \
-	test-http-calls test-monitoring fuzz-http test-damage jepsen-clusters jepsen-coverage failpoints
+	test-http-calls test-outbox-faults test-monitoring fuzz-http test-damage jepsen-clusters jepsen-coverage failpoints
 test-all: build ## run the checks that do not fit into .ci/run; needs root
 	$(MAKE) --keep-going -o build $(LONG_CHECKS) RELEASE=1 RUNS=20
 
@@ -168,6 +168,13 @@ test-examples: $(if $(BINARY),,build) ## take the Django, Spring Boot and XXL-JO
 
 test-http-calls: $(if $(BINARY),,build) ## verify signed calls with the Standard Webhooks libraries, and take calls through faults; 1 min (BINARY=, CALLS=10000)
 	scripts/test/test-http-calls.sh $(or $(BINARY),$(RAFTSMAN)) $(if $(CALLS),--calls $(CALLS))
+
+test-outbox: $(if $(BINARY),,build) ## check the outbox on PostgreSQL, PgBouncer and MariaDB; 1 min, needs root to install them (BINARY=, DATABASES=mysql)
+	scripts/test/test-outbox.sh $(or $(BINARY),$(RAFTSMAN)) $(DATABASES)
+
+test-outbox-faults: DATABASES = postgres mariadb mysql
+test-outbox-faults: test-outbox ## add MySQL, and take 20,000 transactions on each database through faults; 5 min, needs micromamba (BINARY=, DATABASES=)
+	scripts/test/test-outbox.sh $(or $(BINARY),$(RAFTSMAN)) --faults $(DATABASES)
 
 test-upgrade-all: PARTS := all
 test-upgrade-all: test-upgrade ## add the Rust SDK and the Celery worker of the previous release to `make test-upgrade`; needs root

@@ -30,6 +30,7 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   workflow_peers  chains and fan-outs against Celery, DBOS, Restate and Temporal
   checkpoints     ten checkpointed steps against Restate and DBOS, side effects after kills, and the memory of a parked run
   celery_broker   one Celery application on Raftsman against Redis
+  outbox          jobs that are submitted in PostgreSQL transactions, against River's transactional insert
   sweep           the CPU time of each feature through each interface, at two sizes and beside its floor
 
 ARGS=--help lists a benchmark's options. Without BINARY, the checkout is built and measured. See benches/README.md.
@@ -74,7 +75,7 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | unfit_leader | dns_failover | cron_lateness | stalls | list_memory | incident | follow_log | idle_workers | health | http_calls | sdk_peers | workflow_peers | checkpoints | celery_broker | sweep)
+    realistic | versions | unfit_leader | dns_failover | cron_lateness | stalls | list_memory | incident | follow_log | idle_workers | health | http_calls | sdk_peers | workflow_peers | checkpoints | celery_broker | outbox | sweep)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [[ ${1:-} != --help && ${1:-} != --list ]] || exec "$script" "$1"

@@ -13,6 +13,7 @@
 //! 6. `services`: the gRPC services.
 //! 7. `console`: the console's files.
 //! 8. `rest`: the HTTP routes.
+//! 9. `outbox`: submits for the rows of an outbox.
 //!
 //! This file combines them into one server.
 
@@ -24,6 +25,7 @@ pub(crate) mod forwarding;
 #[doc(hidden)]
 pub mod fuzz;
 pub(crate) mod long_poll;
+pub mod outbox;
 pub(crate) mod rest;
 pub mod services;
 pub(crate) mod streams;

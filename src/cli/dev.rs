@@ -14,8 +14,10 @@ use raftsman_api::services::cluster::init;
 use raftsman_client::JobClient;
 use raftsman_connection::Access;
 use raftsman_domain::http_request::{HTTP_KIND, V2_LABEL};
-use raftsman_jobtracker::{ClientPort, JobTracker, NodeOptions};
+use raftsman_domain::{OutboxName, Scope};
+use raftsman_jobtracker::{ClientPort, JobTracker, NodeOptions, OutboxOptions, OutboxSource};
 use raftsman_net::tls::{Mode, Trust};
+use raftsman_outbox::Database;
 use raftsman_protocol::pb;
 use raftsman_tasktracker::{RequestOptions, RequestRunner, ShellRunner, TaskTracker, TaskTrackerError};
 use tempfile::TempDir;
@@ -71,6 +73,9 @@ pub(super) struct Dev {
     /// Run one job, print its result and exit
     #[arg(long, conflicts_with = "demo")]
     once: bool,
+    /// Turn the rows of the table raftsman_outbox in this PostgreSQL or MySQL database into jobs of any node group and kind
+    #[arg(long, value_name = "URL")]
+    outbox: Option<String>,
     /// If params such as `n` and `N` would share a variable of a script, leave it unset instead of failing the job
     #[arg(long)]
     unset_ambiguous_params: bool,
@@ -79,7 +84,7 @@ pub(super) struct Dev {
     /// Log filter; RAFTSMAN_LOG takes precedence
     // openraft also returns every error that it logs, and it logs errors after a Ctrl-C, which is not a
     // failure.
-    #[arg(long, default_value = "error,openraft=off", value_name = "FILTER")]
+    #[arg(long, default_value = "error,openraft=off,raftsman::outbox=warn", value_name = "FILTER")]
     log: String,
 }
 
@@ -113,6 +118,9 @@ impl Dev {
                 "--nodes",
                 format!("is {}; must be between 1 and {NODES_MAX}", self.nodes),
             ));
+        }
+        if let Some(url) = &self.outbox {
+            Database::from_url(url).map_err(|error| Failure::usage("--outbox", error.to_string()))?;
         }
         logging::start(LogStyle::Text, &self.log)?;
         if cfg!(debug_assertions) {
@@ -182,6 +190,7 @@ impl Dev {
             listen_client: format!("127.0.0.1:{}", port(0)?),
             listen_peer: format!("127.0.0.1:{}", port(1)?),
             disk_free_min_percent: DISK_FREE_MIN_PERCENT,
+            outboxes: self.outbox.iter().map(|url| outbox_options(url)).collect(),
             ..NodeOptions::on_loopback(name.clone(), data.join(name))
         })
     }
@@ -222,6 +231,15 @@ impl DevCluster {
         }
         // Stop all nodes at once. Otherwise the last ones would try to transfer leadership with no peer left.
         join_all(self.nodes.iter().map(RunningNode::stop)).await;
+    }
+}
+
+fn outbox_options(url: &str) -> OutboxOptions {
+    OutboxOptions {
+        name: OutboxName::new("dev").expect("the name is valid"),
+        source: OutboxSource::development(url),
+        scope: Scope::default(),
+        lag_max: OutboxOptions::LAG_MAX_DEFAULT,
     }
 }
 
@@ -314,6 +332,7 @@ mod tests {
             data_dir: None,
             demo: false,
             once: false,
+            outbox: None,
             unset_ambiguous_params: false,
             urls: UrlFlags::default(),
             log: String::new(),

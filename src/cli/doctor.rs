@@ -4,6 +4,7 @@ mod alarms;
 mod connections;
 mod headroom;
 mod members;
+mod outboxes;
 mod pauses;
 mod problems;
 mod single_sign_on;
@@ -43,8 +44,8 @@ const DAMAGE_FIX: &str = "check the disk, then start the node; it repairs itself
 ///
 /// Checks for a missing leader, unreachable or lagging JobTrackers, unpromoted learners, stalled or
 /// full disks, clock skew, expiring certificates and tokens, mixed releases or time zone data, node
-/// groups without TaskTrackers, too many gates, blocked jobs, and raised alarms. It tests the
-/// connections between JobTrackers in each direction and shows their round-trip times.
+/// groups without TaskTrackers, too many gates, blocked jobs, outboxes, and raised alarms. It tests
+/// the connections between JobTrackers in each direction and shows their round-trip times.
 ///
 /// With an admin token, it also tests the single sign-on settings against the provider. With
 /// --data-dir it instead reads all data of a stopped node, and verifies that the log has no gaps and

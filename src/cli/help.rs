@@ -59,6 +59,7 @@ const PAGES: &[Page] = pages! {
     "monitoring" "operations/monitoring" "Prometheus, alert runbooks, Grafana and logs"
     "notifications" "operations/notifications" + "reference/alarms" "notification targets, routes and message formats"
     "operations" "operations/cluster" + "reference/cluster" "starting a cluster, checking its health and replacing nodes"
+    "outbox" "guides/outbox" "submitting jobs in a database transaction"
     "performance" "reference/performance" "benchmarks and capacity planning"
     "retries" "guides/retries" "retry policies, backoff and dead runs"
     "routing" "guides/routing" "choosing TaskTrackers with labels and sticky keys"

@@ -9,7 +9,10 @@ type Sections = [(&'static str, &'static str)];
 
 const COMMANDS: &Sections = &[
     ("Run Raftsman", "dev* jobtracker* tasktracker*"),
-    ("Work with jobs", "job* apply* diff* checkpoint cron calendar gate* group* feedback fail-store import*"),
+    (
+        "Work with jobs",
+        "job* apply* diff* checkpoint cron calendar gate* group* feedback fail-store outbox import*",
+    ),
     ("Observe", "doctor* alarm* monitor node audit log debug"),
     ("Administer", "cluster* snapshot config auth tls"),
     ("Get help", "help version completions"),

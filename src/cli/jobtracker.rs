@@ -206,6 +206,7 @@ impl RunningNode {
     }
 
     pub(super) fn serve(tracker: JobTracker, port: ClientPort) -> RunningNode {
+        raftsman_outbox::start(&tracker);
         let client_port = tokio::spawn(raftsman_api::serve(tracker.clone(), port));
         RunningNode { tracker, client_port }
     }

@@ -45,6 +45,8 @@ mod limits;
 mod log_level;
 mod monitor;
 mod node;
+#[cfg(feature = "server")]
+mod outbox;
 mod raft_log;
 #[cfg(feature = "server")]
 mod recover;
@@ -155,6 +157,8 @@ enum Command {
     Log(raft_log::LogCommand),
     Import(import::ImportCommand),
     FailStore(fail_store::FailStoreCommand),
+    #[cfg(feature = "server")]
+    Outbox(outbox::OutboxCommand),
     Tls(tls::TlsCommand),
     #[cfg(feature = "server")]
     Auth(auth::AuthCommand),
@@ -287,6 +291,8 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Log(log) => interruptible(log.run(&global)).await,
         Command::Import(import) => interruptible(import.run(&global)).await,
         Command::FailStore(store) => interruptible(store.run(&global)).await,
+        #[cfg(feature = "server")]
+        Command::Outbox(outbox) => interruptible(outbox.run(&global)).await,
         Command::Tls(tls) => tls.run(&global),
         Command::Audit(audit) => interruptible(audit.run(&global)).await,
         #[cfg(feature = "server")]

@@ -48,6 +48,14 @@ impl<T> Enqueue<T> {
     pub fn with(self, options: impl FnOnce(Submit) -> Submit) -> Enqueue<T> {
         Enqueue { submit: options(self.submit), ..self }
     }
+
+    /// Returns the job as the text for an outbox, instead of submitting it.
+    ///
+    /// # Errors
+    /// See [`Submit::outbox_json`].
+    pub fn outbox_json(self) -> Result<String, ClientError> {
+        self.submit.outbox_json()
+    }
 }
 
 impl<T> From<Enqueue<T>> for Submit {

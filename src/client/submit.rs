@@ -6,12 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use raftsman_connection::current_trace;
 use raftsman_domain::{
-    Backoff, CloseFailures, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, NotifyPolicy,
-    OnConflict, OnFailure, RepeatSchedule, ReportOn, RetryPolicy, Schedule, Timestamp,
+    Backoff, Clock as _, CloseFailures, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy,
+    NotifyPolicy, OnConflict, OnFailure, RepeatSchedule, ReportOn, RetryPolicy, Schedule, SystemClock,
+    Timestamp,
 };
 use raftsman_protocol::payload::{StableOrder, encode};
 use raftsman_protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
-use raftsman_protocol::{JSON, Payload, duration, pb, timestamp};
+use raftsman_protocol::{JSON, Payload, RpcError, duration, json, parse_job, pb, timestamp};
 
 use super::step::wire_count;
 use super::{ClientError, GateLimits, JobClient, JobHandle, NextSubmit, Step};
@@ -118,6 +119,21 @@ impl Submit {
             self.job.task_id = self.request_id.unwrap_or_else(|| self.client.generate_task_id());
         }
         Ok(self.job)
+    }
+
+    /// Returns the job as the text for the column `job` of an outbox, instead of submitting it. Insert it in your own
+    /// transaction, and the cluster submits it after the commit.
+    ///
+    /// This contacts no JobTracker, so a client from [`JobClientBuilder::open`](super::JobClientBuilder::open) works during an
+    /// outage. Middleware does not run. The text contains the job's secrets.
+    ///
+    /// # Errors
+    /// If the job is invalid. Only the cluster checks cron expressions, time zones, gates, calendars and task ids that are taken.
+    pub fn outbox_json(self) -> Result<String, ClientError> {
+        let job = self.into_job()?;
+        parse_job((*job).clone(), SystemClock.wall())
+            .map_err(|errors| ClientError::Refused(RpcError::invalid_fields(errors)))?;
+        Ok(json::job_request(&job))
     }
 
     /// Sets your own id for the job. It is unique among the active jobs of the node group. Default: a

@@ -104,6 +104,14 @@ rules! {
     SignalUnread 29 "signal_unread" "runs";
     /// The leader cannot reach a notification target.
     TargetFailing 30 "target_failing" "attempts";
+    /// The leader cannot read or change the table of an outbox.
+    OutboxUnreachable 31 "outbox_unreachable" "attempts";
+    /// Another cluster has the claim on the table of an outbox.
+    OutboxClaimed 32 "outbox_claimed" "clusters";
+    /// The table of an outbox has rejected rows.
+    OutboxRejected 33 "outbox_rejected" "rows";
+    /// The first row of an outbox has waited too long.
+    OutboxLag 34 "outbox_lag" "ms";
 }
 
 impl AlarmRule {

@@ -53,8 +53,8 @@ pub use ids::{AlarmId, ClientId, ExecutionId, JobId, ParseIdError, Position, Run
 pub use job::{JobSpec, JobType, OnConflict, PRIORITY_DEFAULT, TraceContext, limits};
 pub use job_patch::{JobPatch, PatchError, SchedulePatch};
 pub use names::{
-    AlarmSubject, AlarmTarget, CalendarName, ContentType, GateName, Identity, JobSet, Kind, NodeGroup, Owner,
-    RequestId, StepName, Tag, TaskId, TokenId,
+    AlarmSubject, AlarmTarget, CalendarName, ContentType, GateName, Identity, JobSet, Kind, NodeGroup,
+    OutboxName, Owner, RequestId, StepName, Tag, TaskId, TokenId,
 };
 pub use notify_policy::{NotifyPolicy, ReportOn};
 pub use retry::{Backoff, RetryPolicy};

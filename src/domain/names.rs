@@ -210,6 +210,11 @@ name!(
     "set"
 );
 name!(
+    /// The configured name of an outbox table.
+    OutboxName,
+    "outbox"
+);
+name!(
     /// The name of a step, which is unique within its workflow.
     StepName,
     "name"

@@ -56,6 +56,7 @@ pub use node::{
 };
 #[cfg(feature = "server")]
 pub use node_state::auth::ADMIN_TOKEN_FILE;
+pub use node_state::outboxes::{OutboxOptions, OutboxSource, OutboxState, OutboxStatus, OutboxSurvey};
 #[cfg(feature = "server")]
 pub use node_state::token_format::TokenText;
 pub use waiters::JobWatcher;

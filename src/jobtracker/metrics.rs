@@ -4,6 +4,7 @@
 //! Nearly all values come from state that the node already has, so each scrape fills its own recorder and
 //! renders it. Cardinality is bounded: node groups beyond a limit are aggregated as `other`.
 
+mod outboxes;
 mod pauses;
 
 use std::collections::BTreeMap;
@@ -188,6 +189,20 @@ pub const METRICS: &[Metric] = &[
         "The median duration of the recent syncs of the Raft log or, if that is longer, how long this \
          JobTracker has been waiting for its disk.",
     ),
+    g(
+        "raftsman_outbox_info",
+        "outbox, state, scope",
+        "Always 1. `state` is `draining`, `standby` (not the leader), `unreachable`, `claimed` (by another \
+         cluster) or `awaiting_upgrade`. `scope` is a hash of the outbox's node groups and kinds.",
+    ),
+    c("raftsman_outbox_submitted_total", "outbox", "Rows that this process has turned into submits."),
+    g(
+        "raftsman_outbox_lag_seconds",
+        "outbox",
+        "Age of the first row that is not rejected, or 0. Reported by the leader while it drains the outbox.",
+    ),
+    g("raftsman_outbox_lag_max_seconds", "outbox", "The lag at which `outbox_lag` is raised."),
+    g("raftsman_outbox_rejected_rows", "outbox", "Rejected rows among the first 10,000 of the table."),
     g(
         "raftsman_backup_age_seconds",
         "",
@@ -398,6 +413,7 @@ pub async fn render(tracker: &JobTracker) -> String {
         describe();
         node(tracker);
         backups(tracker);
+        outboxes::record(tracker);
         match stored {
             Some(stored) => stored.record(tracker),
             None => raised_alarms(tracker.raised_local_alarms()),

@@ -16,11 +16,11 @@ pub mod fuzz;
 pub mod gate;
 mod job;
 mod job_metadata;
-#[cfg(feature = "cli")]
+#[cfg(feature = "json")]
 pub mod json;
 #[cfg(feature = "cli")]
 mod limit_names;
-#[cfg(feature = "cli")]
+#[cfg(feature = "json")]
 #[doc(hidden)]
 pub mod limits;
 mod lts_command;

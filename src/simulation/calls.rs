@@ -41,6 +41,11 @@ impl Calls {
     pub(super) fn is_idle(&self) -> bool {
         self.open.is_empty()
     }
+
+    /// Returns `None` while the call is open, and otherwise its reply, unless the outcome is unknown.
+    pub(super) fn outcome(&self, call: u64) -> Option<Option<Reply>> {
+        (!self.open.contains(&call)).then(|| self.all[&call].reply.clone())
+    }
 }
 
 impl World {
@@ -78,6 +83,17 @@ impl World {
         self.calls.all.insert(call, Call { command, has_key, reply: None });
         self.calls.open.insert(call);
         self.after(delay, SimEvent::Call { call });
+        call
+    }
+
+    /// Hands a command to the current leader, and never sends it again.
+    pub(super) fn call_in_term(&mut self, command: Command) -> u64 {
+        let call = self.calls.next;
+        self.calls.next += 1;
+        self.calls.all.insert(call, Call { command, has_key: false, reply: None });
+        self.calls.open.insert(call);
+        self.deliver_call(call);
+        self.lead();
         call
     }
 

@@ -9,7 +9,7 @@
 //! checks the log during the run, `guarantees` checks the final state, and `coverage` counts the rare events that a
 //! run must cover. The seeds from 2^32 on simulate workflows, those from 2^33 on gates, debouncing and calendars,
 //! those from 2^34 on checkpoints, signals and at-most-once jobs, and those from 2^35 on processes that serve two node groups.
-//! `level_plan` chooses the feature levels.
+//! `level_plan` chooses the feature levels, and `outbox` adds a database to the plain seeds.
 //!
 //! Run it with `cargo test -p raftsman-simulation`, and add `-- --include-ignored` for the slow tests.
 //!
@@ -47,6 +47,8 @@ mod jobs;
 #[cfg(test)]
 mod leader;
 mod level_plan;
+#[cfg(test)]
+mod outbox;
 #[cfg(test)]
 mod pagination;
 #[cfg(test)]

@@ -30,6 +30,7 @@ pub(crate) fn is_slow(tables: &Tables, entry: &LogEntry) -> bool {
             // The rows of an old backlog are on disk.
             Command::CancelJobs(it) => it.jobs.len() * COSTLY,
             Command::CancelWaiting(it) => it.runs.len() * COSTLY,
+            Command::ConfirmOutbox(it) => it.rows.len(),
             Command::Plan(plan) => plan.jobs.len() * COSTLY,
             Command::Dispatch(dispatch) => dispatch.runs_max as usize,
             Command::Tick if tables.indexes().due(entry.at).nth(FEW_TIMERS).is_some() => SLOW,

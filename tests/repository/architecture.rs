@@ -60,11 +60,12 @@ const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
         "api/common/http_errors", "api/console", "api/rest/transcoding", "net/http_guard", "net/listener", "net/oidc",
         "net/tls",
     ]),
+    ("outbox", &["domain", "platform", "state_machine", "jobtracker", "api", "net/tls"]),
     ("simulation", &[
         "domain", "calendar", "state_machine", "storage", "raft", "jobtracker", "dispatch",
     ]),
     ("cli", &[
-        "domain", "platform", "calendar", "protocol", "connection", "client", "tasktracker", "jobtracker", "api",
+        "domain", "platform", "calendar", "protocol", "connection", "client", "tasktracker", "jobtracker", "api", "outbox",
         "import", "import/crontab", "import/dkron", "import/holidays", "import/lts", "import/xxl_job", "net/tls",
         "fault_injection",
     ]),
@@ -83,7 +84,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "apply_cost", "lib.rs", "invariants", "restore", "fixture", "fuzz",
     ]),
     ("api", &[
-        "common", "forwarding", "auth", "streams", "long_poll", "services", "console", "rest", "lib.rs", "fuzz",
+        "common", "forwarding", "auth", "streams", "long_poll", "services", "console", "rest", "outbox", "lib.rs", "fuzz",
     ]),
     ("jobtracker", &[
         "session_messages", "leader", "caller_context", "forward_tickets", "group_status",
@@ -112,6 +113,8 @@ const RESTRICTED_CRATES: &[(&str, &[&str])] = &[
     ("chrono", &["calendar"]),
     ("jsonwebtoken", &["net/oidc"]),
     ("clap", &["cli"]),
+    ("tokio_postgres", &["outbox"]),
+    ("mysql_async", &["outbox"]),
     ("csv", &["import"]),
     ("icalendar", &["import/holidays"]),
     ("rrule", &["import/holidays"]),
@@ -124,7 +127,7 @@ const RESTRICTED_CRATES: &[(&str, &[&str])] = &[
 /// The files that may import anything.
 const EXEMPT_FILES: &[&str] = &["lib.rs", "main.rs"];
 
-const TOP_LEVEL_FOLDERS_MAX: usize = 20;
+const TOP_LEVEL_FOLDERS_MAX: usize = 21;
 /// The aim is about 20 source files directly in a folder, not counting `mod.rs` and `lib.rs`.
 const LOOSE_FILES_MAX: usize = 22;
 /// The folders with one file per command, which may exceed [`LOOSE_FILES_MAX`].

@@ -248,7 +248,7 @@ fn read_mark(requested: i32, read_index: u64, now: Timestamp) -> Option<pb::Read
 /// # Errors
 /// If the level is lower, because some JobTracker may not support the feature yet. Until the cluster is
 /// created, its level is unknown and the error is retryable.
-pub(super) fn check_level(tracker: &dyn Backend, command: &Command) -> Result<(), Status> {
+pub(crate) fn check_level(tracker: &dyn Backend, command: &Command) -> Result<(), Status> {
     let needed = command.level();
     if needed <= level::FLOOR {
         return Ok(());

@@ -8,7 +8,7 @@ use raftsman_connection::GrpcChannel;
 use raftsman_protocol::pb;
 
 use super::alarms::{self, RaisedAlarms};
-use super::{Finding, check_node, connections, single_sign_on};
+use super::{Finding, check_node, connections, outboxes, single_sign_on};
 use crate::common::connect::{ConnectOptions, cluster};
 use crate::common::failure::Failure;
 use crate::common::http_get;
@@ -46,11 +46,13 @@ pub(super) async fn findings(
         .iter()
         .filter(|node| node.health() == pb::NodeHealth::Up && node.disk_stalled_for.is_none());
     let (mut findings, mut views, mut channels) = (Vec::new(), Vec::new(), Vec::new());
-    let mut local_alarms = Vec::new();
+    let (mut local_alarms, mut pages) = (Vec::new(), Vec::new());
     for (node, response) in join_all(working.map(async |node| (node, query(connect, node).await))).await {
         match response {
             Ok(MemberReport { channel, view, metrics, alarms }) => {
-                findings.extend(check_node(&node.name, &String::from_utf8_lossy(&metrics)));
+                let metrics = String::from_utf8_lossy(&metrics).into_owned();
+                findings.extend(check_node(&node.name, &metrics));
+                pages.push((node.name.as_str(), metrics));
                 if let Err(error) = &alarms {
                     let found = format!("cannot read its alarms: {error}");
                     let fix = "check `raftsman cluster status`, the node's log and its disk";
@@ -71,6 +73,7 @@ pub(super) async fn findings(
         }
     }
     findings.extend(check_time_zones(&views));
+    findings.extend(outboxes::findings(&pages));
     findings.extend(connections::findings(&views));
     findings.extend(single_sign_on::findings(channels).await);
     (findings, local_alarms)

@@ -15,6 +15,7 @@ use super::member_ages::MemberAges;
 use super::token_expiry::{self, ExpiringToken};
 use crate::JobTracker;
 use crate::health::{Health, IndexReader, read_indexes};
+use crate::node_state::outboxes::{OutboxOptions, OutboxStatus};
 
 /// How many ready runs of a group are examined to find the oldest. There is one candidate per kind and
 /// priority.
@@ -43,6 +44,7 @@ pub(super) struct ClusterReadings {
     pub(super) calendars: Vec<FiniteCalendar>,
     /// The notification targets that cannot be reached, each with its failed attempts and its last error.
     pub(super) failing_targets: Vec<(AlarmTarget, u32, String)>,
+    pub(super) outboxes: Vec<(OutboxOptions, OutboxStatus)>,
 }
 
 /// The ready runs of a group.
@@ -88,6 +90,7 @@ impl ClusterReadings {
         readings.tokens = tracker.with_state(token_expiry::expiring);
         readings.calendars = tracker.with_state(calendar_expiry::in_use);
         readings.add_jobtrackers(tracker, ages);
+        readings.add_outboxes(tracker);
         Ok(readings)
     }
 
@@ -117,6 +120,19 @@ impl ClusterReadings {
         self.failing_targets = failing
             .map(|(name, it)| (name.clone(), it.failures_in_a_row, it.error.clone().unwrap_or_default()))
             .collect();
+    }
+
+    fn add_outboxes(&mut self, tracker: &JobTracker) {
+        // Nodes of the previous release do not know these rules.
+        if tracker.with_state(|machine| machine.feature_level())
+            < raftsman_state_machine::schema::level::V0_2_0
+        {
+            return;
+        }
+        let statuses = tracker.outboxes().lock();
+        let with_status =
+            |outbox: &OutboxOptions| Some((outbox.clone(), statuses.get(&outbox.name)?.clone()));
+        self.outboxes = tracker.options().outboxes.iter().filter_map(with_status).collect();
     }
 
     fn add_tracker(&mut self, key: Key, row: &TrackerRow) {

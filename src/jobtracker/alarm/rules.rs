@@ -3,6 +3,8 @@
 //! The rules use hysteresis. A raised alarm recovers only when its value is well below the threshold (see
 //! [`FindingLevel::Near`]), so a value that oscillates around the threshold causes one alarm instead of many.
 
+mod outboxes;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -120,6 +122,7 @@ pub(super) fn evaluate_cluster(
     tokens(&mut findings, numbers);
     calendars(&mut findings, numbers);
     targets(&mut findings, numbers);
+    numbers.outboxes.iter().for_each(|(options, status)| outboxes::check(&mut findings, options, status));
     findings.found
 }
 

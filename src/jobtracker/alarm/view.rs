@@ -114,6 +114,10 @@ impl SubjectForm {
             | AlarmRule::SlowDisk
             | AlarmRule::BackupStale
             | AlarmRule::TargetFailing
+            | AlarmRule::OutboxUnreachable
+            | AlarmRule::OutboxClaimed
+            | AlarmRule::OutboxRejected
+            | AlarmRule::OutboxLag
             | AlarmRule::TokenExpiry => SubjectForm::Other,
         }
     }

@@ -48,6 +48,7 @@ pub(super) fn check(config: &Config) -> Result<(), Vec<FieldError>> {
         raft(config),
         storage(config),
         super::backup::check(config),
+        super::outbox::check(config),
         scheduler(config),
         limits(config),
         alarms(config),

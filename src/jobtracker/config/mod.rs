@@ -13,6 +13,7 @@ mod constraints;
 #[doc(hidden)]
 pub mod fuzz;
 mod node_options;
+mod outbox;
 mod output_keys;
 mod raft_timers;
 mod reference;
@@ -213,6 +214,20 @@ settings! {
         /// Raises `backup_stale` when this JobTracker's newest backup is this old. `0ms` means 1.5 times
         /// `backup.every`.
         age_max: Millis = Millis::ZERO,
+    }
+
+    /// The outboxes whose rows the leader turns into jobs; see `raftsman help outbox`. Use the same values on all
+    /// JobTrackers.
+    [outbox] OutboxSettings {
+        /// The outboxes, each as `NAME=FILE`. The file holds the URL of a PostgreSQL, MySQL or MariaDB database,
+        /// and is read for each connection.
+        url_files: Vec<String> = Vec::new(),
+        /// The node groups that each outbox may submit to, as `NAME=GROUP+GROUP`. Every outbox needs an entry.
+        node_groups: Vec<String> = Vec::new(),
+        /// The kinds that each outbox may submit, as `NAME=KIND+KIND`. Every outbox needs an entry.
+        kinds: Vec<String> = Vec::new(),
+        /// Raises `outbox_lag` when the first row of an outbox has waited this long.
+        lag_max: Millis = crate::node_state::outboxes::OutboxOptions::LAG_MAX_DEFAULT,
     }
 
     /// Timeouts for TaskTracker sessions and for shutdown. Use the same values on all JobTrackers.
@@ -482,9 +497,10 @@ impl Config {
     }
 
     /// Renamed settings appear under their old keys, so that the hash can be compared across releases. For the
-    /// same reason, `[sso]` and the settings of `slow_disk` and the proxy are omitted while they have their defaults.
+    /// same reason, `[sso]`, `[outbox]` and the settings of `slow_disk` and the proxy are omitted while they have their defaults.
     fn hashed_text(&self) -> String {
         let has_sso = self.sso != SsoSettings::default();
+        let has_outbox = self.outbox != OutboxSettings::default();
         let slow_disk = |alarms: &AlarmSettings| (alarms.slow_disk_latency, alarms.slow_disk_after);
         let has_slow_disk = slow_disk(&self.alarms) != slow_disk(&AlarmSettings::default());
         let has_proxy = self.alarms.proxy != ProxyUrl::default();
@@ -493,6 +509,7 @@ impl Config {
                 && (has_slow_disk || !key.starts_with("alarms.slow_disk_"))
                 && (has_proxy || !["alarms.proxy", "alarms.no_proxy"].contains(&key))
                 && (has_sso || !key.starts_with("sso."))
+                && (has_outbox || !key.starts_with("outbox."))
         };
         let shared = self.values().into_iter().filter(|(key, _)| is_shared(key));
         shared.map(|(key, value)| format!("{} = {value}\n", output_keys::stable_key(key))).collect()

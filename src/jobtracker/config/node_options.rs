@@ -9,7 +9,7 @@ use raftsman_raft::RaftConfig;
 use raftsman_state_machine::schema::stats::MINUTE;
 use raftsman_storage::FlushPolicy;
 
-use super::{AuthMode, Config, alarms, backup, sso};
+use super::{AuthMode, Config, alarms, backup, outbox, sso};
 use crate::leader::QueueCapacities;
 use crate::single_node::FirstToken;
 use crate::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
@@ -88,6 +88,7 @@ impl Config {
             disk_free_min_percent: self.limits.disk_free_min_percent,
             alarms: alarms::options(self),
             backup: backup::options(&self.backup),
+            outboxes: outbox::options(&self.outbox),
             connections: ConnectionLimits {
                 max: usize::try_from(self.listen.connections_max).unwrap_or(usize::MAX),
                 head_timeout: self.listen.head_timeout.into(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raftsman_state_machine::schema::command::Guarded;
+use raftsman_state_machine::schema::command::{Guarded, RequestKey};
 use raftsman_state_machine::schema::guard::Guard;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::{Command, Reply, StateMachine};
@@ -11,6 +11,7 @@ use super::JobTracker;
 use super::commands::{CommandError, Committed};
 use super::deduplication::Proposal;
 use crate::CallerContext;
+use crate::leader::LeaderHandle;
 
 impl JobTracker {
     /// Proposes a command unless it exceeds the caller's scope. A denial is returned as a reply, like any
@@ -25,12 +26,7 @@ impl JobTracker {
         };
         let committed = match guarded(&guard, proposal.command) {
             Ok(command) => self.route(Proposal { command, ..proposal }, timeout).await?,
-            Err(rejection) => Committed {
-                index: self.with_state(StateMachine::applied_index),
-                term: self.leadership().borrow().term,
-                reply: Reply::Rejected(rejection),
-                replayed: false,
-            },
+            Err(rejection) => self.denied(rejection),
         };
         if let Reply::Rejected(rejection @ (Rejection::OutOfScope(_) | Rejection::NoJobInScope(_))) =
             &committed.reply
@@ -38,6 +34,36 @@ impl JobTracker {
             self.rejections().note(from, "permission", rejection);
         }
         Ok(committed)
+    }
+
+    /// Like [`JobTracker::command`], but only in the term of `leader`. The command is never forwarded or retried, because it
+    /// depends on something that was read in that term.
+    ///
+    /// # Errors
+    /// [`CommandError::Unknown`] means that the command may have been applied. After any other error, it was not.
+    pub async fn command_in_term(
+        &self,
+        leader: &LeaderHandle,
+        command: Command,
+        timeout: Duration,
+    ) -> Result<Committed, CommandError> {
+        let guard = CallerContext::current().and_then(|context| context.guard);
+        let command = match guard {
+            Some(guard) => guarded(&guard, command),
+            None => Ok(command),
+        };
+        match command {
+            Ok(command) => {
+                let proposal = Proposal::of(command.admission_queue(), RequestKey::None, command);
+                self.propose_deduplicated(leader, proposal, timeout).await
+            }
+            Err(rejection) => Ok(self.denied(rejection)),
+        }
+    }
+
+    fn denied(&self, rejection: Rejection) -> Committed {
+        let (index, term) = (self.with_state(StateMachine::applied_index), self.leadership().borrow().term);
+        Committed::of(index, term, Reply::Rejected(rejection))
     }
 }
 

@@ -63,6 +63,7 @@ use super::node_state::auth::AuthState;
 use super::node_state::backups::{BackupAge, BackupStatus};
 #[cfg(feature = "server")]
 use super::node_state::group_labels::GroupLabels;
+use super::node_state::outboxes::OutboxStatuses;
 use super::progress::Progress;
 use super::tasktracker_info::TaskTrackerRegistry;
 use super::waiters::{JobWatcher, Waiters};
@@ -127,6 +128,7 @@ struct Shared {
     quotas: Quotas,
     alarms: Alarms,
     backups: Mutex<BackupStatus>,
+    outboxes: OutboxStatuses,
     /// The connections on the client port.
     clients: ConnectionLimiter,
     /// The connections on the peer port.
@@ -286,6 +288,7 @@ impl JobTracker {
             quotas: Quotas::default(),
             alarms,
             backups: Mutex::default(),
+            outboxes: Mutex::default(),
             clients,
             peers,
             rejections: Arc::default(),
@@ -487,6 +490,11 @@ impl JobTracker {
 
     pub(super) fn backups(&self) -> &Mutex<BackupStatus> {
         &self.shared.backups
+    }
+
+    /// Returns what this node knows about each outbox. The tasks that drain them fill it in.
+    pub fn outboxes(&self) -> &OutboxStatuses {
+        &self.shared.outboxes
     }
 
     /// Returns `None` if this node makes no scheduled backups.

@@ -14,6 +14,7 @@ use raftsman_storage::FlushPolicy;
 use crate::leader::QueueCapacities;
 use crate::node_state::alarm_options::AlarmOptions;
 use crate::node_state::backups::BackupOptions;
+use crate::node_state::outboxes::OutboxOptions;
 #[cfg(feature = "server")]
 use crate::node_state::sso_options::SsoOptions;
 
@@ -44,6 +45,7 @@ pub struct NodeOptions {
     pub alarms: AlarmOptions,
     /// Scheduled backups, if they are enabled.
     pub backup: Option<BackupOptions>,
+    pub outboxes: Vec<OutboxOptions>,
     pub connections: ConnectionLimits,
     /// How long a request body may stall.
     pub body_timeout: Duration,
@@ -167,6 +169,7 @@ impl NodeOptions {
             disk_free_min_percent: 10,
             alarms: AlarmOptions::default(),
             backup: None,
+            outboxes: Vec::new(),
             connections: ConnectionLimits::default(),
             body_timeout: Duration::from_secs(10),
             trusted_proxies: Vec::new(),

@@ -201,6 +201,8 @@ pub const fn default_severity(rule: AlarmRule) -> AlarmSeverity {
         | AlarmRule::JobTrackerDown
         | AlarmRule::NoLeader
         | AlarmRule::DiskLow
+        | AlarmRule::OutboxUnreachable
+        | AlarmRule::OutboxClaimed
         | AlarmRule::OpenFiles => AlarmSeverity::Critical,
         AlarmRule::BacklogAge
         | AlarmRule::BacklogCount
@@ -225,6 +227,8 @@ pub const fn default_severity(rule: AlarmRule) -> AlarmSeverity {
         | AlarmRule::JobLate
         | AlarmRule::JobSkipped
         | AlarmRule::TargetFailing
+        | AlarmRule::OutboxRejected
+        | AlarmRule::OutboxLag
         | AlarmRule::SignalUnread => AlarmSeverity::Warning,
     }
 }
@@ -264,8 +268,11 @@ impl AlarmOptions {
             AlarmRule::BacklogCount => self.thresholds.backlog_count_after,
             AlarmRule::SlowDisk => self.thresholds.slow_disk_after,
             // As with a recovery, a shorter change is taken for noise.
-            AlarmRule::TargetFailing => self.recover_after,
+            AlarmRule::TargetFailing | AlarmRule::OutboxUnreachable => self.recover_after,
             AlarmRule::BacklogAge
+            | AlarmRule::OutboxClaimed
+            | AlarmRule::OutboxRejected
+            | AlarmRule::OutboxLag
             | AlarmRule::FailureRatio
             | AlarmRule::DeadRun
             | AlarmRule::CronLateness
@@ -302,6 +309,10 @@ impl AlarmOptions {
             AlarmRule::DeadRun => self.thresholds.dead_run_window,
             AlarmRule::NoTaskTracker
             | AlarmRule::TargetFailing
+            | AlarmRule::OutboxUnreachable
+            | AlarmRule::OutboxClaimed
+            | AlarmRule::OutboxRejected
+            | AlarmRule::OutboxLag
             | AlarmRule::BacklogAge
             | AlarmRule::BacklogCount
             | AlarmRule::CronLateness

@@ -1,4 +1,4 @@
-//! The options and in-memory state that a node holds for alarms, authentication, backups and metrics.
+//! The options and in-memory state that a node holds for alarms, authentication, backups, outboxes and metrics.
 //!
 //! The `JobTracker` handle owns these types, so they do not depend on it. The code that needs the handle is in
 //! `jobtracker::alarm`, `jobtracker::auth` and `jobtracker::metrics`.
@@ -17,6 +17,7 @@ pub(super) mod group_labels;
 pub(super) mod local_alarms;
 #[cfg(feature = "server")]
 pub(super) mod member_secrets;
+pub(super) mod outboxes;
 #[cfg(feature = "server")]
 pub(super) mod role_map;
 #[cfg(feature = "server")]

@@ -34,7 +34,7 @@ pub use read::{read_request, request_members};
 #[doc(hidden)]
 pub use short_form::{SHORT_FIELDS, has_short_form};
 pub use tree::{Json, Object};
-pub use write::write;
+pub use write::{job_request, write};
 // Job files have the same form, but their reader keeps positions and their writer omits more.
 #[doc(hidden)]
 pub use {

@@ -4,8 +4,8 @@ use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage as _, Value,
 };
 
-use super::{BASE64, Json, Object, bytes, enum_name, is_id};
-use crate::{read_duration, read_timestamp};
+use super::{BASE64, Json, Object, PROTOCOL, bytes, enum_name, is_id};
+use crate::{pb, read_duration, read_timestamp};
 
 /// The field for secret params, which is accepted in requests but never written.
 #[doc(hidden)]
@@ -14,22 +14,52 @@ pub const SECRET_PARAMS_FIELD: &str = "secret_params";
 /// Writes the fields in proto order. Numbers, booleans and lists are always written; other fields only when
 /// they are set.
 pub fn write(message: &DynamicMessage) -> Object {
+    write_for(Reader::Client, message)
+}
+
+/// Returns the body of `POST /v1/jobs` that submits this job. It contains the job's secrets.
+pub fn job_request(job: &pb::Job) -> String {
+    let descriptor = PROTOCOL.get_message_by_name("raftsman.v1.Job").expect("Job is in the protos");
+    let mut message = DynamicMessage::new(descriptor);
+    message.transcode_from(job).expect(DESCRIPTOR_MATCHES);
+    Json::from(write_for(Reader::Server, &message)).to_string()
+}
+
+/// Who reads the JSON.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reader {
+    /// A person or a program that is shown the message.
+    Client,
+    /// The server, which needs every field that is set, once.
+    Server,
+}
+
+fn write_for(reader: Reader, message: &DynamicMessage) -> Object {
     let mut object = Object::default();
     for field in message.descriptor().fields() {
-        // No response contains secret params, and they are also omitted when a request is printed.
-        if field.name() == SECRET_PARAMS_FIELD || !message.has_field(&field) && !is_always_written(&field) {
+        let is_written = match reader {
+            // No response contains secret params, and they are also omitted when a request is printed.
+            Reader::Client => {
+                field.name() != SECRET_PARAMS_FIELD
+                    && (message.has_field(&field) || is_always_written(&field))
+            }
+            Reader::Server => message.has_field(&field),
+        };
+        if !is_written {
             continue;
         }
         match &*message.get_field(&field) {
             Value::Bytes(raw) => {
                 let (shown, round_trips) = bytes::bytes_to_json(raw);
-                object.add(field.name(), shown);
+                if round_trips || reader == Reader::Client {
+                    object.add(field.name(), shown);
+                }
                 if !round_trips {
                     object.add(format!("{}{BASE64}", field.name()), bytes::base64(raw));
                 }
             }
             Value::List(values) => {
-                let values = values.iter().map(|value| value_to_json(&field, value)).collect();
+                let values = values.iter().map(|value| value_for(reader, &field, value)).collect();
                 object.add(field.name(), Json::List(values));
             }
             Value::Map(entries) => {
@@ -38,10 +68,10 @@ pub fn write(message: &DynamicMessage) -> Object {
                 entries.sort_by_key(|(key, _)| *key);
                 let entries = entries
                     .into_iter()
-                    .map(|(key, value)| (key_to_string(key), value_to_json(&value_field, value)));
+                    .map(|(key, value)| (key_to_string(key), value_for(reader, &value_field, value)));
                 object.add(field.name(), Object(entries.collect()));
             }
-            value => object.add(field.name(), value_to_json(&field, value)),
+            value => object.add(field.name(), value_for(reader, &field, value)),
         }
     }
     object
@@ -73,6 +103,10 @@ fn key_to_string(key: &MapKey) -> String {
 /// Converts a value of `field` other than bytes, a list or a map.
 #[doc(hidden)]
 pub fn value_to_json(field: &FieldDescriptor, value: &Value) -> Json {
+    value_for(Reader::Client, field, value)
+}
+
+fn value_for(reader: Reader, field: &FieldDescriptor, value: &Value) -> Json {
     match value {
         Value::Bool(yes) => (*yes).into(),
         Value::I32(number) => (*number).into(),
@@ -89,7 +123,7 @@ pub fn value_to_json(field: &FieldDescriptor, value: &Value) -> Json {
         },
         Value::Message(message) => match well_known_to_string(message) {
             Some(text) => text.into(),
-            None => write(message).into(),
+            None => write_for(reader, message).into(),
         },
         Value::Bytes(_) | Value::List(_) | Value::Map(_) => {
             unreachable!("a test ensures that no collection holds bytes, lists or maps")

@@ -116,6 +116,6 @@ pub(super) fn may_edit(command: &Command) -> bool {
         | C::StopWorkflow(_) | C::TrackerStopping(_) | C::ChangeScheduleSet(_) | C::Checkpoint(_) | C::Signal(_)
         | C::RetryFromStart(_) | C::Conditional(_) | C::Overtake(_) | C::CancelWaiting(_)
         | C::PauseQueueUntil(_) | C::SuspendWith(_) | C::PauseCluster(_) | C::ResumeCluster(_)
-        | C::InBulk(_) | C::IfHolder(_) | C::Reject(_) | C::CancelJobs(_) => false,
+        | C::InBulk(_) | C::IfHolder(_) | C::Reject(_) | C::CancelJobs(_) | C::FromOutbox(_) | C::ConfirmOutbox(_) => false,
     }
 }

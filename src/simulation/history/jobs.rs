@@ -43,6 +43,7 @@ impl History {
                 }
                 SubmitReply::Replaced(job, number) => self.replaced(*job, revision(*number))?,
                 SubmitReply::Rejected => return Err("a valid job was rejected".into()),
+                SubmitReply::KnownRow => {}
                 SubmitReply::Refused(why) => return Err(format!("a valid job was refused: {why}")),
             }
         }

@@ -184,6 +184,7 @@ impl History {
             (Command::Submit(submit), reply) if self.is_first(&submit.request, reply)? => {
                 self.submitted(submit, reply)
             }
+            (Command::FromOutbox(rows), reply) => self.command(&rows.inner, reply),
             (Command::Cancel(cancel), reply) if self.is_first(&cancel.request, reply)? => {
                 self.cancel(&cancel.job, reply)
             }

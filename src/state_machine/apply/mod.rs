@@ -29,6 +29,7 @@ mod feedback_failed;
 mod feedback_retry;
 mod guarded;
 mod if_holder;
+mod outbox;
 mod pause_cluster;
 mod pause_queue;
 mod plan;
@@ -65,7 +66,7 @@ mod update;
 use raftsman_domain::Labels;
 
 use super::schema::command::Command;
-use super::schema::level::{CHECKPOINTS, GATES, JOB_SETS, Rule, SCHEDULE_SETS, WORKFLOWS};
+use super::schema::level::{CHECKPOINTS, GATES, JOB_SETS, Rule, SCHEDULE_SETS, V0_2_0, WORKFLOWS};
 use super::schema::reply::Reply;
 use super::schema::workflow::StepChoices;
 use super::tables::base_store::BaseError;
@@ -150,6 +151,11 @@ fn route(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError>
         Command::Guarded(guarded) => guarded::apply(change, guarded),
         Command::Conditional(conditional) => conditional::apply(change, conditional),
         Command::IfHolder(it) => if_holder::apply(change, it),
+        Command::FromOutbox(_) | Command::ConfirmOutbox(_) if change.feature_level() < V0_2_0 => {
+            Ok(Reply::Done)
+        }
+        Command::FromOutbox(it) => outbox::submit(change, it),
+        Command::ConfirmOutbox(it) => outbox::confirm(change, it),
         Command::Audited(audited) => audited::apply(change, audited),
         // The leader proposes no command above the feature level. Its rows would never be cleaned up.
         Command::ApplyJobs(_) | Command::PruneJobs(_) | Command::TriggerWith(_) | Command::SetTarget(_)

@@ -63,7 +63,7 @@ fn submit_batch(change: &mut Change<'_>, submit: &Submit) -> Result<Vec<SubmitRe
 }
 
 /// Submits one job. A replacement is recorded in the job log and the audit log, like an update.
-fn submit_and_log(
+pub(super) fn submit_and_log(
     change: &mut Change<'_>,
     submit: &Submit,
     sent: &Arc<JobSpec>,

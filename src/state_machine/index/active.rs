@@ -611,6 +611,8 @@ impl Indexes {
             | Key::LogAge(..)
             | Key::Kept(_)
             | Key::Reports(_)
+            | Key::OutboxAge(..)
+            | Key::OutboxRow(_)
             | Key::GroupStats(..)
             | Key::TrackerStats(..)
             | Key::JobTrackerStats(..)

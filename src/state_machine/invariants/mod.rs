@@ -26,6 +26,7 @@ use raftsman_domain::{
 };
 
 use super::StateMachine;
+use super::schema::outbox::OutboxRowId;
 use super::schema::target::TARGETS_MAX;
 use super::tables::base_store::BaseError;
 use super::tables::state::Tables;
@@ -66,6 +67,8 @@ pub enum Violation {
     AlarmQueue(u32, usize),
     #[error("request {0}: its row and its entry in the age index do not match")]
     Request(RequestId),
+    #[error("outbox row {0}: its state and its entry in the age index do not match")]
+    OutboxRow(OutboxRowId),
     #[error("feedback of {0}: {1}")]
     Feedback(NodeGroup, String),
     #[error("node group {0} has a counter of {2} for {1}, but its runs add up to {3}")]
@@ -120,6 +123,7 @@ pub(super) fn check(tables: &Tables) -> Result<Vec<Violation>, BaseError> {
         history::job_log_refers_to_existing_runs,
         requests::session_replies_are_within_their_window,
         requests::request_ages_mirror_requests,
+        requests::outbox_ages_mirror_outbox_rows,
         monitoring::counters_cover_retained_runs,
         monitoring::alarms_are_bounded_and_consistent,
         feedback::feedback_matches_history_and_counters,

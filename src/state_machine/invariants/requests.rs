@@ -1,4 +1,4 @@
-//! The invariants of the stored replies that deduplicate requests.
+//! The invariants of the stored replies and outbox rows that deduplicate requests.
 
 use super::{AllRows, Violation};
 use crate::schema::limits::CLIENT_WINDOW;
@@ -26,5 +26,12 @@ pub(super) fn session_replies_are_within_their_window(rows: &AllRows, violations
 pub(super) fn request_ages_mirror_requests(rows: &AllRows, violations: &mut Vec<Violation>) {
     for (_, id) in rows.requests.symmetric_difference(&rows.request_ages) {
         violations.push(Violation::Request(id.clone()));
+    }
+}
+
+/// This also means that no unconfirmed row can expire, and that a new leader finds each of them.
+pub(super) fn outbox_ages_mirror_outbox_rows(rows: &AllRows, violations: &mut Vec<Violation>) {
+    for (_, id) in rows.outbox_rows.symmetric_difference(&rows.outbox_ages) {
+        violations.push(Violation::OutboxRow(*id));
     }
 }

@@ -16,6 +16,7 @@ use crate::schema::calendar::CalendarRow;
 use crate::schema::finished_index;
 use crate::schema::job_set::SetMemberRow;
 use crate::schema::key::Key;
+use crate::schema::outbox::OutboxRowId;
 use crate::schema::revision::RevisionRow;
 use crate::schema::row::{
     ActiveRun, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, HistoryRow, Hold, JobRow, KeptRow,
@@ -50,6 +51,8 @@ pub(super) struct AllRows {
     /// The rows of the three tables of pauses.
     pub(super) pauses: BTreeMap<Key, Box<Hold>>,
     pub(super) request_ages: BTreeSet<(Timestamp, RequestId)>,
+    pub(super) outbox_rows: BTreeSet<(Timestamp, OutboxRowId)>,
+    pub(super) outbox_ages: BTreeSet<(Timestamp, OutboxRowId)>,
     pub(super) feedback: BTreeMap<(NodeGroup, RunId), Arc<FeedbackRow>>,
     pub(super) feedback_groups: BTreeMap<NodeGroup, FeedbackGroupRow>,
     pub(super) deleted: BTreeMap<JobId, NodeGroup>,
@@ -127,6 +130,8 @@ impl AllRows {
             (Key::RequestAge(at, id), Row::RequestAge) => {
                 self.request_ages.insert((at, id));
             }
+            (Key::OutboxRow(id), Row::OutboxRow(state)) => _ = self.outbox_rows.insert((state.age_key(), id)),
+            (Key::OutboxAge(at, id), Row::OutboxAge) => _ = self.outbox_ages.insert((at, id)),
             (Key::Feedback(group, run), Row::Feedback(row)) => {
                 self.feedback.insert((group, run), row);
             }

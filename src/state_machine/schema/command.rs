@@ -4,6 +4,7 @@
 //! bound the size of a command, and the API checks them before the command enters the log.
 
 pub mod bulk;
+pub mod outbox;
 pub mod task_holder;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use self::bulk::{CancelJobs, InBulk};
+use self::outbox::{ConfirmOutbox, FromOutbox};
 use self::task_holder::IfHolder;
 use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
@@ -121,6 +123,8 @@ pub enum Command {
     IfHolder(IfHolder),
     /// Like `Cancel`, but only for a child that still waits for its approval.
     Reject(Cancel),
+    FromOutbox(FromOutbox),
+    ConfirmOutbox(ConfirmOutbox),
 }
 
 /// The idempotency key by which a retry of a mutating request is recognised.
@@ -667,6 +671,7 @@ impl Command {
             | Command::Conditional(Conditional { inner, .. })
             | Command::InBulk(InBulk { inner, .. })
             | Command::IfHolder(IfHolder { inner, .. })
+            | Command::FromOutbox(FromOutbox { inner, .. })
             | Command::Guarded(Guarded { inner, .. }) => inner.innermost(),
             plain => plain,
         }

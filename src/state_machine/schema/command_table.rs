@@ -181,6 +181,9 @@ command_table! {
     // `IfHolder` is audited if the command that it wraps is.
     IfHolder           200  V0_2_0      Yes           Request     OwnKey         No     No;
     Reject             201  V0_2_0      No            Request     OwnKey         Yes    Target;
+    // The ids of its rows deduplicate it, and the scope of the `Submit` in it is checked.
+    FromOutbox         210  V0_2_0      Yes           Request     Unneeded       No     No;
+    ConfirmOutbox      211  V0_2_0      No            Completion  Unneeded       No     No;
 }
 
 /// The leader's admission queues, the most urgent first.
@@ -257,6 +260,7 @@ impl Command {
             Command::Guarded(guarded) => guarded.inner.level(),
             Command::InBulk(part) => part.inner.level(),
             Command::IfHolder(it) => it.inner.level(),
+            Command::FromOutbox(it) => it.inner.level(),
             Command::Retry(retry) => match retry.target {
                 RetryTarget::Unresolved(_) => EXTENSIONS,
                 RetryTarget::Run(_) | RetryTarget::LastDead(_) => FIRST,
@@ -388,7 +392,9 @@ impl Command {
 
 /// The feature level from which every node knows the alarm rule.
 fn level_of_rule(rule: AlarmRule) -> u32 {
-    if rule >= AlarmRule::SignalUnread {
+    if rule >= AlarmRule::OutboxUnreachable {
+        V0_2_0
+    } else if rule >= AlarmRule::SignalUnread {
         super::level::Rule::SignalsAreReported.level()
     } else if rule >= AlarmRule::JobBlocked {
         HEALTH

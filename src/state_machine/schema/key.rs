@@ -10,6 +10,7 @@ use raftsman_domain::{
 };
 
 use super::gate::GateKeyId;
+use super::outbox::OutboxRowId;
 use super::pause::ClusterPause;
 use super::workflow::{TreeId, TreePart};
 
@@ -93,6 +94,10 @@ pub enum Key {
     ClusterPause(ClusterPause),
     /// Who suspended a job, why and until when. An approval and the hold of a restore have no such row.
     Suspension(JobId),
+    /// The retention index of outbox rows, by the time of their deletion. Unconfirmed rows have the maximum time.
+    OutboxAge(Timestamp, OutboxRowId),
+    /// An outbox row whose job was accepted.
+    OutboxRow(OutboxRowId),
 }
 
 /// The stored tag of each table.
@@ -144,6 +149,8 @@ pub(crate) mod tag {
     pub(crate) const REPORTS: u8 = 54;
     pub(crate) const CLUSTER_PAUSE: u8 = 55;
     pub(crate) const SUSPENSION: u8 = 56;
+    pub(crate) const OUTBOX_AGE: u8 = 57;
+    pub(crate) const OUTBOX_ROW: u8 = 58;
 }
 
 /// The stored tag of each variant of [`TreePart`].
@@ -209,6 +216,8 @@ impl Key {
             Key::Reports(_) => tag::REPORTS,
             Key::Suspension(_) => tag::SUSPENSION,
             Key::ClusterPause(_) => tag::CLUSTER_PAUSE,
+            Key::OutboxAge(..) => tag::OUTBOX_AGE,
+            Key::OutboxRow(_) => tag::OUTBOX_ROW,
         }
     }
 
@@ -313,6 +322,11 @@ impl Key {
                 name(out, id.key.as_str());
             }
             Key::Calendar(calendar) => name(out, calendar.as_str()),
+            Key::OutboxAge(at, row) => {
+                number(out, at.as_millis());
+                outbox_row_id(out, *row);
+            }
+            Key::OutboxRow(row) => outbox_row_id(out, *row),
             Key::QueuedAlarm(rule, subject, occasion) => {
                 out.push(rule.number());
                 name(out, subject.as_str());
@@ -359,7 +373,7 @@ impl Key {
                 Key::tokens(),
                 Key::dead_runs(),
                 Key::tracker_labels(),
-                (Key::ClusterPause(ClusterPause::Groups), Key::end()),
+                (Key::ClusterPause(ClusterPause::Groups), Key::Suspension(JobId(Position::MAX))),
             ],
         ]
     }
@@ -438,7 +452,12 @@ impl Key {
 
     /// An upper bound for all keys that this version knows.
     pub fn end() -> Key {
-        Key::Suspension(JobId(Position::MAX))
+        Key::OutboxRow(OutboxRowId::MAX)
+    }
+
+    /// A lower bound for the outbox rows that were deleted at this time.
+    pub(crate) fn first_outbox_age(at: Timestamp) -> Key {
+        Key::OutboxAge(at, OutboxRowId::default())
     }
 
     /// Returns the half-open key range of all kept runs.
@@ -612,6 +631,8 @@ impl Key {
             tag::KEPT => Key::Kept(rest.run_id()?),
             tag::REPORTS => Key::Reports(AlarmTarget::new(rest.name()?).ok()?),
             tag::SUSPENSION => Key::Suspension(JobId::from_u64(rest.number()?)),
+            tag::OUTBOX_AGE => Key::OutboxAge(rest.time()?, rest.outbox_row_id()?),
+            tag::OUTBOX_ROW => Key::OutboxRow(rest.outbox_row_id()?),
             tag::CLUSTER_PAUSE => Key::ClusterPause(*ClusterPause::ALL.get(usize::from(rest.byte()?))?),
             tag::UNUSED_TREE => Key::UnusedTree(TreeId(rest.position()?)),
             tag::TREE => Key::Tree(TreeId(rest.position()?), rest.tree_part()?),
@@ -676,6 +697,11 @@ fn run_id(out: &mut Vec<u8>, run: RunId) {
     number(out, run.number);
 }
 
+fn outbox_row_id(out: &mut Vec<u8>, row: OutboxRowId) {
+    number(out, row.sequence);
+    out.extend_from_slice(&row.random);
+}
+
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -713,6 +739,13 @@ impl<'a> Reader<'a> {
         let (name, rest) = self.0.split_at(end);
         self.0 = &rest[1..];
         std::str::from_utf8(name).ok()
+    }
+
+    fn outbox_row_id(&mut self) -> Option<OutboxRowId> {
+        let sequence = self.number()?;
+        let (random, rest) = self.0.split_first_chunk()?;
+        self.0 = rest;
+        Some(OutboxRowId { sequence, random: *random })
     }
 
     fn position(&mut self) -> Option<Position> {
@@ -784,6 +817,10 @@ mod tests {
         )
     }
 
+    fn any_outbox_row() -> impl Strategy<Value = OutboxRowId> {
+        (255..257u64, any::<[u8; 16]>()).prop_map(|(sequence, random)| OutboxRowId { sequence, random })
+    }
+
     fn any_key() -> impl Strategy<Value = Key> {
         let named = (any_name(), any_name());
         prop_oneof![
@@ -853,6 +890,8 @@ mod tests {
             any::<u64>().prop_map(|id| Key::UnusedTree(TreeId(Position::from_u64(id)))),
             any::<u64>().prop_map(|id| Key::Suspension(JobId::from_u64(id))),
             proptest::sample::select(&ClusterPause::ALL[..]).prop_map(Key::ClusterPause),
+            any_outbox_row().prop_map(Key::OutboxRow),
+            (any_time(), any_outbox_row()).prop_map(|(at, row)| Key::OutboxAge(at, row)),
             any_tree_key(),
             (any_rule(), "[ab]{1,2}", 255..257u64).prop_map(|(rule, s, n)| Key::QueuedAlarm(
                 rule,

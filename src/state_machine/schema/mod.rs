@@ -28,5 +28,6 @@ pub mod target;
 pub mod token;
 pub mod workflow;
 
+pub use command::outbox;
 pub use flow_control::{breaker, calendar, gate, pause, position};
 pub use job_set::schedule_set;

@@ -83,6 +83,8 @@ pub enum SubmitReply {
     Unchanged(JobId, u32),
     /// The job names a gate or calendar that it cannot use. Nothing changed.
     Refused(Box<Rejection>),
+    /// The job's outbox row was submitted before. No job changed.
+    KnownRow,
 }
 
 /// The result of cancelling a job. It distinguishes the cases that LTS reports as "job may be running".

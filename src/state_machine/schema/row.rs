@@ -25,6 +25,7 @@ use super::finished_index::FinishedRow;
 use super::gate::{GateKeyRow, GateRow};
 use super::job_set::{AppliedJob, SetMemberRow};
 use super::limits::{AddedLimits, Limits};
+use super::outbox::OutboxRowState;
 use super::reply::{CancelReply, OperationReply, Rejection, SubmitReply, SweepReply, UpdateReply};
 use super::revision::RevisionRow;
 use super::run_summary::RunSummaryRow;
@@ -107,6 +108,8 @@ pub enum Row {
     Receiver,
     Kept(KeptRow),
     Reports(Arc<ReportsRow>),
+    OutboxAge,
+    OutboxRow(OutboxRowState),
 }
 
 const _: () = assert!(size_of::<Row>() <= 40, "a row must stay small because it is moved often");

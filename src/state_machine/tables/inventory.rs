@@ -161,6 +161,8 @@ fn table_name(table: u8) -> String {
         tag::REPORTS => "queued_reports",
         tag::CLUSTER_PAUSE => "cluster_pauses",
         tag::SUSPENSION => "suspensions",
+        tag::OUTBOX_AGE => "outbox_ages",
+        tag::OUTBOX_ROW => "outbox_rows",
         other => return format!("table_{other}"),
     }
     .to_owned()

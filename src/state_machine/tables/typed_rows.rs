@@ -1,9 +1,9 @@
-//! Typed reads of set members, notification targets, gates, calendars, revisions and run summaries outside a transaction.
+//! Typed reads of set members, notification targets, gates, calendars, revisions, run summaries and outbox rows outside a transaction.
 
 use std::ops::Bound;
 use std::sync::Arc;
 
-use raftsman_domain::{AlarmTarget, CalendarName, GateName, JobId, NodeGroup, TaskId};
+use raftsman_domain::{AlarmTarget, CalendarName, GateName, JobId, NodeGroup, OutboxName, TaskId, Timestamp};
 
 use super::base_store::BaseError;
 use super::row_reader::Rows;
@@ -11,6 +11,7 @@ use crate::schema::calendar::CalendarRow;
 use crate::schema::gate::GateRow;
 use crate::schema::job_set::SetMemberRow;
 use crate::schema::key::Key;
+use crate::schema::outbox::{OutboxRowId, OutboxRowState};
 use crate::schema::revision::RevisionRow;
 use crate::schema::row::Row;
 use crate::schema::run_summary::RunSummaryRow;
@@ -71,6 +72,21 @@ impl Rows<'_> {
     pub fn targets(&self) -> Result<Vec<(AlarmTarget, TargetRow)>, BaseError> {
         let (from, to) = Key::targets();
         self.scan(Bound::Included(&from), &to).map(|row| named_target(row?)).collect()
+    }
+
+    /// Returns the rows of an outbox that were submitted, and whose deletion is not confirmed.
+    pub fn unconfirmed_outbox_rows(&self, outbox: &OutboxName) -> Result<Vec<OutboxRowId>, BaseError> {
+        let (from, to) = (Key::first_outbox_age(Timestamp::MAX), Key::OutboxRow(OutboxRowId::default()));
+        let submitted = Some(Row::OutboxRow(OutboxRowState::Submitted(outbox.clone())));
+        let mut rows = Vec::new();
+        for entry in self.scan(Bound::Included(&from), &to) {
+            if let (Key::OutboxAge(_, row), _) = entry?
+                && self.get(&Key::OutboxRow(row))? == submitted
+            {
+                rows.push(row);
+            }
+        }
+        Ok(rows)
     }
 
     pub(super) fn typed<T>(

@@ -339,6 +339,8 @@ fn payload_bytes(row: &Row) -> usize {
         | Row::Client(_)
         | Row::Request(_)
         | Row::RequestAge
+        | Row::OutboxAge
+        | Row::OutboxRow(_)
         | Row::DeadRun
         | Row::SetMember(_)
         | Row::Target(_)

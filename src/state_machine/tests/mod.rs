@@ -22,6 +22,7 @@ mod listing;
 mod manual_runs;
 mod model;
 mod operations_by_state;
+mod outbox;
 mod planned_purge;
 mod random;
 mod rebuild;

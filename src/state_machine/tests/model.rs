@@ -12,6 +12,7 @@ mod job_sets;
 mod jobs;
 mod manual_retries;
 mod operations;
+mod outbox;
 pub(super) mod pauses;
 mod positions;
 mod requests;
@@ -32,6 +33,7 @@ use raftsman_domain::{
 use super::alarm_model::Alarms;
 use crate::schema::command::{Command, Fingerprint, LogEntry, RequestKey, RetryTarget};
 use crate::schema::limits::Limits;
+use crate::schema::outbox::{OutboxRowId, OutboxRowState};
 use crate::schema::reply::{Rejection, Reply, SubmitReply};
 use crate::schema::row::{FinalState, SkipReason, StopReason};
 use crate::schema::token::SetToken;
@@ -53,6 +55,7 @@ pub(super) struct Model {
     pub(super) trackers: BTreeMap<(NodeGroup, Identity), Tracker>,
     pub(super) clients: BTreeMap<ClientId, Client>,
     requests: BTreeMap<RequestId, (Timestamp, (Fingerprint, Reply))>,
+    pub(super) outbox_rows: BTreeMap<OutboxRowId, OutboxRowState>,
     pub(super) pauses: pauses::Pauses,
     pub(super) alarms: Alarms,
     /// The end markers of periodic jobs. A marker retains its job in the same way as a finished run.
@@ -430,6 +433,7 @@ impl Model {
             Command::BizLog(_) | Command::Purge(_) => Reply::Done,
             Command::Expire => {
                 self.expire();
+                self.expire_rows();
                 Reply::Done
             }
             Command::Stats(report) => {
@@ -521,6 +525,8 @@ impl Model {
             Command::Overtake(_) => unreachable!("the model has no bursts"),
             Command::CancelWaiting(it) => Reply::Swept(self.cancel_waiting(it)),
             Command::CancelJobs(it) => self.deduplicate(&it.request, |model| model.cancel_jobs(&it.jobs)),
+            Command::FromOutbox(it) => self.submit_rows(it),
+            Command::ConfirmOutbox(it) => self.confirm_rows(it),
             Command::InBulk(part) => self.command(&part.inner),
             Command::SetJobAlarms(_) => unreachable!("the model has no alarms about jobs"),
         }

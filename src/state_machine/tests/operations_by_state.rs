@@ -123,7 +123,7 @@ fn result_name(reply: &Reply) -> &'static str {
             SubmitReply::Exists(_) => "EXISTS",
             SubmitReply::Replaced(..) | SubmitReply::Unchanged(..) => "REPLACED",
             SubmitReply::Conflict(_) => "JOB_EXISTS",
-            SubmitReply::Rejected | SubmitReply::Refused(_) => "REFUSED",
+            SubmitReply::Rejected | SubmitReply::Refused(_) | SubmitReply::KnownRow => "REFUSED",
         },
         Reply::Cancelled(result) => match result {
             CancelReply::Cancelled(_) => "CANCELLED",

@@ -11,6 +11,7 @@ mod history_size;
 mod job_sets;
 mod jobs;
 mod manual_retries;
+mod outbox;
 mod pauses;
 mod plans;
 mod resubmissions;
@@ -160,6 +161,7 @@ enum Mix {
     ScheduleSets,
     Resubmissions,
     Pauses,
+    Outboxes,
 }
 
 /// Runs the seeds, and checks that the required rare cases were reached.
@@ -284,7 +286,9 @@ impl Simulation {
         self.level =
             if self.memory.log.len() < STEPS / 2 { self.setup.level } else { self.setup.final_level };
         let is_retry = self.setup.mix >= Mix::Retries && self.level >= EXTENSIONS && self.rng.one_in(3);
-        let mut commands = if self.setup.mix >= Mix::Pauses && self.rng.one_in(5) {
+        let mut commands = if self.setup.mix >= Mix::Outboxes && self.rng.one_in(4) {
+            self.outbox_commands()
+        } else if self.setup.mix >= Mix::Pauses && self.rng.one_in(5) {
             self.pause_commands()
         } else if self.setup.mix >= Mix::Resubmissions && self.rng.one_in(5) {
             self.resubmission()

@@ -80,6 +80,7 @@ fn submitted(result: &SubmitReply) -> String {
         SubmitReply::Conflict(job) => format!("conflict {job}"),
         SubmitReply::Refused(rejection) => format!("refused: {rejection}"),
         SubmitReply::Rejected => "refused before".into(),
+        SubmitReply::KnownRow => "known row".into(),
     }
 }
 

@@ -41,6 +41,8 @@ const SETUP: &[(&str, &str)] = &[
     ("raftsman calendar set cn --ics", ICS),
     ("raftsman calendar show office", "raftsman calendar set office --weekend sat,sun"),
     ("raftsman calendar delete", "raftsman calendar set old-office --weekend sat,sun"),
+    ("raftsman dev --outbox", "echo postgres://app@UNUSED_ADDRESS/shop > shop.url"),
+    ("raftsman outbox claim", "echo postgres://app@UNUSED_ADDRESS/shop > /etc/raftsman/shop.url"),
 ];
 
 /// Submits a job whose run stays active.
@@ -136,6 +138,8 @@ const _: () = assert!(SKIPPED.len() <= 10, "too many skipped commands; document 
 
 /// Expected exit codes of the commands that do not always exit with 0.
 const EXIT_CODES: &[(&str, i32)] = &[
+    // No database is running. `make test-outbox` moves a real claim.
+    ("raftsman outbox claim", 1),
     // The samples deliberately contain rows that cannot be imported.
     ("raftsman import lts examples/", 1),
     ("raftsman import xxl-job", 1),

@@ -1,5 +1,5 @@
 //! Tests the Rust SDK's features for applications: declared jobs and schedules, middleware,
-//! trace context, health, failure logs and the outbox recipe. They use the SDK's own cluster fixture.
+//! trace context, health, failure logs and outbox rows. They use the SDK's own cluster fixture.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use raftsman::client::{GateLimits, Job, JobRef, Step, Submit};
 use raftsman::domain::{FieldError, When};
-use raftsman::protocol::{Reason, pb};
+use raftsman::protocol::{Reason, json, pb};
 use raftsman::tasktracker::TaskTrackerBuilder;
 use raftsman::tasktracker::testing::{TestCluster, TestJob, Tester};
 use raftsman::{ClientError, JobClient, JobContext, JobResult, Payload, Retry, TaskTracker};
@@ -201,11 +201,10 @@ async fn job_passes_its_trace_context_on() {
 }
 
 #[tokio::test]
-async fn relay_that_dies_after_its_submit_creates_no_second_job() {
+async fn request_id_outlives_its_client_and_its_job() {
     let (cluster, client) = start().await;
     let _running = run(&cluster, TaskTracker::builder("trade").register(export));
-    let relay =
-        |client: &JobClient| client.enqueue(export_of("acme")).with(|job| job.request_id("outbox-17"));
+    let relay = |client: &JobClient| client.enqueue(export_of("acme")).with(|job| job.request_id("order-17"));
     let first = relay(&client).await.unwrap();
     first.wait(Some(wait::TIMEOUT)).await.unwrap();
 
@@ -216,7 +215,7 @@ async fn relay_that_dies_after_its_submit_creates_no_second_job() {
 }
 
 #[tokio::test]
-async fn rejected_outbox_row_needs_a_new_request_id() {
+async fn rejected_submit_needs_a_new_request_id() {
     let (_cluster, client) = start().await;
     let relay = |id: &str| client.enqueue(export_of("acme")).with(|job| job.gate("exports").request_id(id));
     let reason = |error: ClientError| error.reason().unwrap();
@@ -270,4 +269,46 @@ async fn failure_is_written_to_the_application_log() {
 fn fixture_names_the_fix_for_a_missing_binary() {
     let error = TestCluster::start_binary("/nowhere/raftsman").unwrap_err().to_string();
     assert!(error.contains("set RAFTSMAN_BINARY"), "{error}");
+}
+
+#[tokio::test]
+async fn outbox_json_is_the_job_that_a_submit_sends_and_needs_no_cluster() {
+    let (client, recording) = JobClient::builder().node_group("trade").record().unwrap();
+    let export = client.enqueue(export_of("acme")).with(|job| {
+        let job = job
+            .priority(0)
+            .secret_param("key", "geheim")
+            .gate("exports")
+            .gate_limits(GateLimits::new().concurrency(2));
+        job.run_in(Duration::from_secs(60))
+            .rely_on_previous_cycle(false)
+            .trace(TRACE, "a=b")
+            .tag("a")
+            .label("gpu", "yes")
+    });
+    let payloads: [&[u8]; 7] = [
+        b"",
+        b"null",
+        b"\"text\"",
+        b"{ \"b\": 1.0, \"a\": 2 }",
+        b"123456789012345678901234567890",
+        b"a\0b",
+        b"\xff",
+    ];
+    let raw = payloads.map(|payload| client.submit_raw("sh", payload));
+    let workflow = client.submit_raw("", "").step(Step::of::<Export>("first")).cron("0 0 * * *", "UTC");
+    for job in raw.into_iter().chain([export.into(), workflow]).map(|job| job.task_id("t")) {
+        let text = job.clone().outbox_json().unwrap();
+        job.await.unwrap();
+        let mut read = prost_reflect::DynamicMessage::new(
+            json::PROTOCOL.get_message_by_name("raftsman.v1.Job").unwrap(),
+        );
+        json::read(&mut read, serde_json::from_str(&text).unwrap()).unwrap();
+        assert_eq!(read.transcode_to::<pb::Job>().unwrap(), recording.jobs().pop().unwrap().job, "{text}");
+        assert!(!text.contains('\0'), "{text}");
+    }
+    let plain = client.enqueue(export_of("acme")).with(|job| job.task_id("t")).outbox_json().unwrap();
+    assert!(plain.contains(r#""payload":{"customer":"acme"}"#), "{plain}");
+    let invalid = client.enqueue(export_of("acme")).with(|job| job.task_id("a\nb")).outbox_json();
+    assert_eq!(invalid.unwrap_err().reason(), Some(Reason::InvalidArgument));
 }

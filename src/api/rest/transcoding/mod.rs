@@ -30,6 +30,8 @@ use requests::PendingRequest;
 use routes::{RULES, RouteMatch};
 
 pub(crate) use grpc_call::GrpcServices;
+pub use requests::BODY_BYTES_MAX;
+pub(crate) use requests::read_job;
 
 /// A larger response is converted to JSON as blocking work, so that it does not delay heartbeats.
 const INLINE_REPLY_BYTES_MAX: usize = 256 << 10;

@@ -1,8 +1,8 @@
 //! Builds a call's request message from the HTTP body, the query, the headers and the path, in that order.
 
 use axum::body::{Body, Bytes};
-use axum::http::HeaderMap;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use axum::http::{HeaderMap, HeaderValue, Method};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage as _, Value};
@@ -12,17 +12,17 @@ use raftsman_protocol::json::direct::put_delimited;
 use raftsman_protocol::json::{
     Members, PROTOCOL, present_field_paths, read_request, read_text_at, request_members,
 };
-use raftsman_protocol::limits::{bytes_max, too_many_bytes};
-use raftsman_protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
+use raftsman_protocol::limits::{CallLimits, bytes_max, too_many_bytes};
+use raftsman_protocol::{FRAME_HEADER_BYTES, Reason, RpcError, pb};
 use serde_json::value::RawValue;
 use tokio::sync::Semaphore;
 
 use super::preconditions;
-use super::routes::{DirectBody, PathValues, Rule};
+use super::routes::{DirectBody, PathValues, RULES, RouteMatch, Rule};
 use super::sse::RESUME_FIELDS;
 
 /// Enough for the JSON form of a 4 MiB request, which is the limit of a call.
-const BODY_BYTES_MAX: usize = 12 << 20;
+pub const BODY_BYTES_MAX: usize = 12 << 20;
 /// A larger body is parsed on a blocking thread, so that it cannot delay Raft's heartbeats.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 /// Limits how many large bodies are parsed at once, which bounds their CPU use and working memory.
@@ -34,6 +34,20 @@ const VIOLATIONS_MAX: usize = 100;
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// The header in which a browser sends the id of the last event of a broken stream.
 const LAST_EVENT_ID: &str = "last-event-id";
+
+/// Reads the body of `POST /v1/jobs` that did not arrive over HTTP, with the limits of that call.
+pub(crate) fn read_job(body: Vec<u8>) -> Result<pb::Job, RpcError> {
+    let RouteMatch::Rule(rule, values) = RULES.find(&Method::POST, "/v1/jobs") else {
+        unreachable!("the protos have this route")
+    };
+    let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+    let frame = PendingRequest { rule, values, query: String::new(), headers }.encode(body)?;
+    let message = frame.slice(FRAME_HEADER_BYTES..);
+    CallLimits::of(rule.grpc_path.path()).check(&message)?;
+    let request = pb::SubmitJobRequest::decode(message)
+        .map_err(|error| RpcError::not_applied(Reason::InvalidArgument, error.to_string()))?;
+    Ok(request.job.unwrap_or_default())
+}
 
 /// A request whose body has not been read yet.
 pub(super) struct PendingRequest {
@@ -244,9 +258,6 @@ async fn read_body(headers: &HeaderMap, body: Body) -> Result<Vec<u8>, RpcError>
 
 #[cfg(test)]
 mod tests {
-    use axum::http::{HeaderValue, Method};
-
-    use super::super::routes::{RULES, RouteMatch};
     use super::*;
 
     /// Returns whether the request is converted directly. If so, it checks that reflection produces the same message.

@@ -259,6 +259,13 @@ fn command(command: &Command) -> Value {
         }
         Command::Conditional(it) => wrapped(&it.inner, "planned_run", json!(text(it.planned_run))),
         Command::IfHolder(it) => wrapped(&it.inner, "task_holder", json!(it.holder.job().map(text))),
+        Command::FromOutbox(it) => {
+            let rows = Vec::from_iter(it.rows.iter().map(text));
+            wrapped(&it.inner, "outbox", json!({"name": text(&it.outbox), "rows": rows}))
+        }
+        Command::ConfirmOutbox(it) => {
+            json!({"confirm_outbox": {"rows": Vec::from_iter(it.rows.iter().map(text))}})
+        }
         Command::InBulk(part) => wrapped(&part.inner, "bulk_request", json!(text(&part.request))),
         Command::Audited(by) => wrapped(&by.inner, "actor", actor(&by.actor)),
     }

@@ -83,6 +83,7 @@ fn submit_result(result: &SubmitReply) -> Value {
         SubmitReply::Conflict(job) => json!({"conflict": text(job)}),
         SubmitReply::Refused(rejected) => json!({"rejected": rejection(rejected)}),
         SubmitReply::Rejected => json!("refused"),
+        SubmitReply::KnownRow => json!("known_row"),
     }
 }
 

@@ -12,13 +12,20 @@ pub(super) fn check(tracker: &JobTracker, request: &Request<pb::SubmitRequest>) 
     if !request.metadata().contains_key(SHARED_HEADER) {
         return Ok(());
     }
-    let limits = tracker.with_state(|machine| machine.tables().meta().limits);
-    let jobs = request.get_ref().jobs.len() as u64;
-    if [limits.group_submits_max, limits.token_submits_max].iter().any(|rate| (1..jobs).contains(rate)) {
+    let jobs = request.get_ref().jobs.len();
+    if jobs > jobs_max(tracker) {
         let text = format!(
             "the shared request has {jobs} jobs, which is more than a rate limit allows per second; send each alone"
         );
         return Err(RpcError::not_applied(Reason::RequestTooLarge, text));
     }
     Ok(())
+}
+
+/// Returns the number of jobs that the strictest rate limit allows in one second.
+pub(crate) fn jobs_max(tracker: &JobTracker) -> usize {
+    let limits = tracker.with_state(|machine| machine.tables().meta().limits);
+    let rate =
+        [limits.group_submits_max, limits.token_submits_max].into_iter().filter(|rate| *rate > 0).min();
+    rate.and_then(|rate| usize::try_from(rate).ok()).unwrap_or(usize::MAX)
 }

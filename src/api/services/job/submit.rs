@@ -189,6 +189,9 @@ pub(crate) fn submitted(reply: &SubmitReply) -> pb::SubmitResult {
             pb::SubmitResult { refusal: rejection, ..result(pb::SubmitOutcome::Refused, job, 0) }
         }
         SubmitReply::Refused(rejection) => refused_job(rejection_error(rejection)),
+        SubmitReply::KnownRow => {
+            pb::SubmitResult { outcome: pb::SubmitOutcome::Exists.into(), ..Default::default() }
+        }
         SubmitReply::Rejected => {
             let text = "the job was rejected in the first attempt of this request; submit it again in a \
              new request";

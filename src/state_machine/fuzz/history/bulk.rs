@@ -2,17 +2,19 @@
 
 use raftsman_domain::{Actor, JobId, Principal, RequestId, Scope, Timestamp};
 
-use super::{KnownIds, group, task};
+use super::{KnownIds, group, job, task};
 use crate::Command;
 use crate::fuzz::Source;
 use crate::schema::command::bulk::{CancelJobs, InBulk};
 use crate::schema::command::task_holder::{IfHolder, TaskHolder};
-use crate::schema::command::{Audited, Cancel, CancelWaiting, JobRef};
+use crate::schema::command::{Audited, Cancel, CancelWaiting, JobRef, RequestKey, Submit};
+use crate::schema::outbox::{ConfirmOutbox, FromOutbox, OutboxRowId};
 
 impl KnownIds {
     pub(super) fn bulk_command(&self, source: &mut Source<'_>, at: u64) -> Command {
         let reason = String::new();
-        let inner = match source.byte() % 6 {
+        let inner = match source.byte() % 8 {
+            6 | 7 => return outbox_command(source, at),
             5 => {
                 return Command::Reject(Cancel {
                     request: self.request(source),
@@ -60,4 +62,16 @@ impl KnownIds {
         }));
         Command::IfHolder(IfHolder { node_group: group(source), task_id: task(source), holder, inner })
     }
+}
+
+fn outbox_command(source: &mut Source<'_>, at: u64) -> Command {
+    let rows =
+        source.up_to(3, |source| OutboxRowId { sequence: u64::from(source.byte() % 4), random: [0; 16] });
+    if source.flag() {
+        return Command::ConfirmOutbox(ConfirmOutbox { rows });
+    }
+    let jobs = rows.iter().map(|_| job(source, at).into()).collect();
+    let inner = Box::new(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
+    let outbox = source.pick(&["shop", "bank"]).parse().expect("the name is valid");
+    Command::FromOutbox(FromOutbox { outbox, rows, inner })
 }

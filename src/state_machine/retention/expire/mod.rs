@@ -1,6 +1,6 @@
 //! Retention cleanup. Purges finished runs (by age, by count per group and by size), the remaining rows of deleted
 //! jobs and purged workflows, job log lines, node events and audit records (by age and by size or count),
-//! request ids, client sessions, offline TaskTrackers, unacknowledged feedback, time series (by age and by
+//! request ids, outbox rows, client sessions, offline TaskTrackers, unacknowledged feedback, time series (by age and by
 //! count), recovered alarms and expired silences.
 //!
 //! Each command removes a bounded number of rows, and emits `Effect::MoreToExpire` if more remain.
@@ -10,6 +10,7 @@ mod batch_purge;
 mod dead_runs;
 mod deleted_job_runs;
 mod kept_runs;
+mod outbox_rows;
 mod planned_purge;
 mod range_deletes;
 mod run_lines;
@@ -56,6 +57,7 @@ pub(crate) fn apply(change: &mut Change<'_>, plan: Option<&Purge>) -> Result<Rep
     purge_logs(change)?;
     kept_runs::sweep::purge(change)?;
     purge_request_ids(change)?;
+    outbox_rows::purge(change)?;
     purge_client_sessions(change)?;
     purge_offline_trackers(change)?;
     purge_feedback(change)?;

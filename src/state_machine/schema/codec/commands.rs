@@ -11,12 +11,14 @@ use super::{CodecError, decode_command, encode_command};
 use crate::schema::command::bulk::InBulk;
 use crate::schema::command::task_holder::IfHolder;
 use crate::schema::command::{
-    Audited, Command, Complete, Conditional, Deduplicated, Fingerprint, Guarded, Plan, SetLimits, Update,
+    Audited, Command, Complete, Conditional, Deduplicated, Fingerprint, Guarded, Plan, RequestKey, SetLimits,
+    Update,
 };
 use crate::schema::command_table::CommandKind as Kind;
 use crate::schema::guard::Guard;
 use crate::schema::job_set::ApplyJobs;
 use crate::schema::limits::AddedLimits;
+use crate::schema::outbox::FromOutbox;
 
 /// The commands that have a second frame version.
 const V2_TAGS: &[u8] =
@@ -98,6 +100,10 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::IfHolder(IfHolder { node_group, task_id, holder, inner }) => {
             put_frame(out, tag, &(node_group, task_id, holder, encode_command(inner)), &[])
         }
+        Command::FromOutbox(FromOutbox { outbox, rows, inner }) => {
+            put_frame(out, tag, &(outbox, rows, encode_command(inner)), &[])
+        }
+        Command::ConfirmOutbox(c) => put_frame(out, tag, c, &[]),
         Command::Note(c) => put_frame(out, tag, c, &[]),
         Command::Purge(c) => put_frame(out, tag, c, &[]),
         Command::ApplyJobs(c) => put_extended(out, c, |out| put_apply_jobs(out, tag, c)),
@@ -248,6 +254,8 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result
         Kind::CancelJobs => Command::CancelJobs(frame.body()?),
         Kind::InBulk => Command::InBulk(take_in_bulk(frame)?),
         Kind::IfHolder => Command::IfHolder(take_if_holder(frame)?),
+        Kind::FromOutbox => Command::FromOutbox(take_from_outbox(frame)?),
+        Kind::ConfirmOutbox => Command::ConfirmOutbox(frame.body()?),
         Kind::TrackerStopping => Command::TrackerStopping(frame.body()?),
         Kind::TrackerOnlineWith => Command::TrackerOnlineWith(frame.extended(Frame::body)?),
         Kind::ChangeGate => Command::ChangeGate(frame.body()?),
@@ -298,4 +306,17 @@ fn take_if_holder(frame: Frame<'_>) -> Result<IfHolder, CodecError> {
         return Err(CodecError::Body { tag: Kind::IfHolder as u8, problem });
     }
     Ok(IfHolder { node_group, task_id, holder, inner: Box::new(decode_command(inner)?) })
+}
+
+fn take_from_outbox(frame: Frame<'_>) -> Result<FromOutbox, CodecError> {
+    let (outbox, rows, inner): (_, Vec<_>, Bytes) = frame.body()?;
+    // Checked before decoding, which bounds the depth of the recursion.
+    if frame_tag(&inner)? == Some(Kind::Submit as u8)
+        && let Command::Submit(submit) = decode_command(inner)?
+        && (&submit.request, submit.jobs.len(), submit.rejected.len()) == (&RequestKey::None, rows.len(), 0)
+    {
+        return Ok(FromOutbox { outbox, rows, inner: Box::new(Command::Submit(submit)) });
+    }
+    let problem = "outbox rows without a plain submit of one job for each".into();
+    Err(CodecError::Body { tag: Kind::FromOutbox as u8, problem })
 }

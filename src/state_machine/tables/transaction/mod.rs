@@ -35,6 +35,7 @@ use crate::schema::gate::{GateKeyRow, GateRow};
 use crate::schema::job_set::SetMemberRow;
 use crate::schema::key::Key;
 use crate::schema::limits::{JOB_LINES_MAX, Limits};
+use crate::schema::outbox::{OutboxRowId, OutboxRowState};
 use crate::schema::pause::ClusterPause;
 use crate::schema::revision::RevisionRow;
 use crate::schema::row::{
@@ -405,6 +406,7 @@ impl Change<'_> {
     table!(Box<Hold> as Paused, get cluster_pause(scope: ClusterPause) by Key::ClusterPause(scope));
     table!(Box<Hold> as Paused, get suspension(job: JobId) by Key::Suspension(job));
     table!(Box<RequestRow> as Request, get request(request: &RequestId) by Key::Request(request.clone()));
+    table!(OutboxRowState as OutboxRow, get outbox_row(row: OutboxRowId) by Key::OutboxRow(row));
     table!(Box<AlarmRow> as Alarm, get alarm(rule: AlarmRule, subject: &AlarmSubject) by Key::Alarm(rule, subject.clone()));
     table!(Box<AuditRow> as Audit, get audit_row(number: u64) by Key::Audit(number));
     table!(Box<TokenRow> as Token, get token(id: &TokenId) by Key::Token(id.clone()));

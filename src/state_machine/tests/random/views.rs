@@ -85,7 +85,7 @@ pub(super) fn view_of_model(model: &Model) -> String {
     for (at, (group, identity), session, connected) in &model.events {
         writeln!(text, "event {at} {group}/{identity} {session} connected {connected}").unwrap();
     }
-    text + &format!("{:?}\n", model.pauses) + &model.alarms.view()
+    text + &format!("{:?}\n{:?}\n", model.pauses, model.outbox_rows) + &model.alarms.view()
 }
 
 /// Formats the state machine's rows like [`view_of_model`].
@@ -94,6 +94,7 @@ pub(super) fn view_of_machine(machine: &StateMachine) -> String {
     let mut active = Vec::new();
     let (mut trackers, mut feedback) = (String::new(), String::new());
     let mut pauses = Pauses::default();
+    let mut outbox_rows = BTreeMap::new();
     for (key, row) in rows(machine) {
         match (key, row) {
             (Key::Job(id), Row::Job(row)) => {
@@ -177,6 +178,7 @@ pub(super) fn view_of_machine(machine: &StateMachine) -> String {
             (Key::Suspension(job), Row::Paused(it)) => {
                 pauses.jobs.extend(it.until().map(|until| (job, until)))
             }
+            (Key::OutboxRow(row), Row::OutboxRow(state)) => _ = outbox_rows.insert(row, state),
             _ => {}
         }
     }
@@ -187,5 +189,5 @@ pub(super) fn view_of_machine(machine: &StateMachine) -> String {
         text += &recurrence;
         runs.iter().for_each(|(number, run)| writeln!(text, "  {number} {run}").unwrap());
     }
-    text + &trackers + &feedback + &format!("{pauses:?}\n") + &alarm_model::view_of(machine)
+    text + &trackers + &feedback + &format!("{pauses:?}\n{outbox_rows:?}\n") + &alarm_model::view_of(machine)
 }

@@ -295,6 +295,8 @@ fn aborted_job(command: &Command) -> Option<JobId> {
         | C::Guarded(_)
         | C::Conditional(_)
         | C::IfHolder(_)
+        | C::FromOutbox(_)
+        | C::ConfirmOutbox(_)
         | C::Note(_)
         | C::SetTarget(_)
         | C::SetJobAlarms(_)

@@ -59,6 +59,10 @@ impl Role {
             | AlarmRule::CalendarExpiry
             | AlarmRule::SlowDisk
             | AlarmRule::BackupStale
+            | AlarmRule::OutboxUnreachable
+            | AlarmRule::OutboxClaimed
+            | AlarmRule::OutboxRejected
+            | AlarmRule::OutboxLag
             | AlarmRule::TargetFailing => Role::Alone,
         }
     }

@@ -31,7 +31,7 @@ classify_commands! {
         ResumeQueue Drain Undrain SetSlots SetAlarms AlarmsNotified SilenceAlarm RaiseLevel Deduplicated
         SetToken Audited Note Purge Guarded DispatchOnly SetTarget SetJobAlarms Emit TrackerOnlineWith
         ChangeGate SetCalendar TrackerStopping Conditional Checkpoint Overtake CancelWaiting InBulk CancelJobs IfHolder
-        PauseQueueUntil PauseCluster ResumeCluster;
+        PauseQueueUntil PauseCluster ResumeCluster FromOutbox ConfirmOutbox;
 }
 
 const _: fn(DefinitionExtension) =

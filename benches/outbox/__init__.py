@@ -1,0 +1,1 @@
+"""The outbox against River's transactional insert. run.py is the entry point."""

@@ -1,0 +1,28 @@
+//! Turns each committed row of an application's outbox table into exactly one submit, and deletes the row.
+//!
+//! ```text
+//! table --read--> drain --FromOutbox--> log      the jobs and the ids of their rows, in one command
+//! table <-delete- drain                          after the commit
+//!                 drain -ConfirmOutbox-> log     after the deletion; the ids can now expire
+//! ```
+//!
+//! `supervisor` runs a `drain` while this node is the leader. `table` lists the statements that a database must provide,
+//! `postgres` and `mysql` implement them, and `database` parses a URL and connects. `api::outbox` validates and submits the jobs.
+
+mod database;
+mod drain;
+mod mysql;
+mod postgres;
+mod supervisor;
+mod table;
+
+pub use database::Database;
+pub use supervisor::start;
+pub use table::DatabaseError;
+
+/// The statements that create the tables in PostgreSQL.
+pub const POSTGRES_SCHEMA: &str = include_str!("postgres.sql");
+/// The statements that create the tables in MySQL and MariaDB.
+pub const MYSQL_SCHEMA: &str = include_str!("mysql.sql");
+/// What all development clusters write into a claim, instead of their id.
+pub const DEVELOPMENT_CLAIM: &str = "dev";
