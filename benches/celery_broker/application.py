@@ -20,7 +20,7 @@ from python_harness.replica_wait import wait_for_replica_after_pushes
 from python_harness.usage import tree_cpu_seconds
 from python_kit import wait_until
 
-from . import COUNTERS_FILE, GROUP_SIZE, PROCESSES, WAITAOF
+from . import COUNTERS_FILE, GROUP_SIZE, PROCESSES, WAITING_PEER
 
 PRODUCERS, LONE_TASKS, PAYLOAD = 16, 50, "x" * 200
 
@@ -94,7 +94,7 @@ def measure(task: Any, count: int, worker: int, brokers: list[int]) -> dict[str,
 
 
 if __name__ == "__main__":
-    if sys.argv[1] == WAITAOF:
+    if sys.argv[1] == WAITING_PEER:
         wait_for_replica_after_pushes()
     task_count, worker_pid, *broker_pids = map(int, sys.argv[2:])
     print(json.dumps({name: measure(task, task_count, worker_pid, broker_pids) for name, task in TASKS.items()}))

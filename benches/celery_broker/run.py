@@ -25,7 +25,7 @@ from python_harness.peer_servers import add_redis_replicas, describe_host, reaso
 from python_kit import HOST, Processes, exit_on_signals, reserve_port, run
 from workflow_peers.installation import PYTHON
 
-from celery_broker import COUNTERS_FILE, GROUP_SIZE, PROCESSES, WAITAOF
+from celery_broker import COUNTERS_FILE, GROUP_SIZE, PROCESSES, WAITING_PEER
 
 APPLICATION = "celery_broker.application"
 TIME_LIMIT_SECONDS = 1800
@@ -35,13 +35,13 @@ CPU_RATIO_MAX = 1.05
 def measure(broker: str, binary: Path, tasks: int, sdk: Path) -> dict[str, float]:
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="raftsman-bench-")))
-        if broker not in ("redis", WAITAOF):
+        if broker not in ("redis", WAITING_PEER):
             cluster = stack.enter_context(running_cluster(binary, ClusterOptions()))
             servers, url = cluster.processes, f"raftsman://{cluster.addresses}"
         else:
             servers, port = stack.enter_context(Processes(folder)), reserve_port()
             start_redis(servers, port)
-            if broker == WAITAOF:
+            if broker == WAITING_PEER:
                 add_redis_replicas(servers, port, 2)
             url = f"redis://{HOST}:{port}"
         (folder / COUNTERS_FILE).write_bytes(bytes(8 + max(tasks, GROUP_SIZE) + PROCESSES))
@@ -68,13 +68,13 @@ def main() -> int:
         raise SystemExit(reason)
     exit_on_signals()
     print(host := describe_host(), flush=True)
-    sdks = {"raftsman": SDK, **({"baseline": arguments.baseline.resolve()} if arguments.baseline else {"redis": SDK, WAITAOF: SDK})}
+    sdks = {"raftsman": SDK, **({"baseline": arguments.baseline.resolve()} if arguments.baseline else {"redis": SDK, WAITING_PEER: SDK})}
     rounds: dict[str, list[dict[str, float]]] = {name: [] for name in sdks}
     for number in range(arguments.rounds):
         for broker in sorted(rounds, reverse=number % 2 == 1):
             print(f"round {number + 1}: {broker}", flush=True)
             rounds[broker].append(measure(broker, arguments.binary, arguments.tasks, sdks[broker]))
-    for column, other in zip(("ratio", f"{WAITAOF}_ratio"), list(sdks)[1:], strict=False):
+    for column, other in zip(("ratio", f"{WAITING_PEER}_ratio"), list(sdks)[1:], strict=False):
         pairs = zip(rounds["raftsman"], rounds[other], strict=True)
         rounds[column] = [{name: ours[name] / theirs[name] for name in ours} for ours, theirs in pairs]
     medians = {

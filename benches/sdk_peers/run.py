@@ -30,7 +30,7 @@ from python_kit import exit_on_signals
 
 from sdk_peers import workloads
 from sdk_peers.client import Load
-from sdk_peers.systems import BUILDS, FLOOR, LANGUAGES, PEER_OF, RAFTSMAN, RELEASE, SIDES, WAITAOF, System
+from sdk_peers.systems import BUILDS, FLOOR, LANGUAGES, PEER_OF, RAFTSMAN, RELEASE, SIDES, WAITING_PEER, System
 from sdk_peers.targets import Ratios, print_targets, ratios_of
 
 WORKLOADS = ("speed", "slots", "isolation", "memory", "queues")
@@ -74,13 +74,13 @@ def prepare_systems(workload: str, language: str, arguments: argparse.Namespace)
     sides = [side for side in SIDES if side in arguments.sides and (language != "rust" or side in (RAFTSMAN, FLOOR))]
     counts = [int(count) for count in arguments.copies]
     if workload == "queues":
-        sides = [side for side in sides if side not in (FLOOR, WAITAOF)]
+        sides = [side for side in sides if side not in (FLOOR, WAITING_PEER)]
     elif workload == "slots":
         sides = [side for side in sides if side in (RAFTSMAN, RELEASE)]
     elif workload != "speed":
         sides, counts = [RAFTSMAN], [max(counts)]
-    if WAITAOF in sides and PEER_OF[language].server != "redis-server":
-        sides.remove(WAITAOF)
+    if WAITING_PEER in sides and PEER_OF[language].server != "redis-server":
+        sides.remove(WAITING_PEER)
     systems = []
     for side in sides:
         system = System(language, side, counts[0], arguments.binary, arguments.rust_client, arguments.release)
@@ -88,7 +88,7 @@ def prepare_systems(workload: str, language: str, arguments: argparse.Namespace)
             print(f"  skipped {system.name}: {reason}")
         else:
             systems.append(install_release(system) if side == RELEASE else system)
-    return [dataclasses.replace(system, copies=count) for count in counts for system in systems if count > 1 or system.side != WAITAOF]
+    return [dataclasses.replace(system, copies=count) for count in counts for system in systems if count > 1 or system.side != WAITING_PEER]
 
 
 def install_release(system: System) -> System:
@@ -123,7 +123,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--seconds", type=positive_float, help=f"the time for which `speed` counts starts, in place of {workloads.THROUGHPUT_SECONDS} times --scale")
     add("--log-lines", type=positive_int, default=0, help="the number of lines that each job of `speed` logs; the peers' jobs log none")
     add("--copies", type=names_among(("1", "3")), default="1,3", help="the numbers of copies that each system stores")
-    add("--sides", type=names_among([side for side in SIDES if side != RELEASE]), default="raftsman,peer,waitaof,floor", help="the systems")
+    add("--sides", type=names_among([side for side in SIDES if side != RELEASE]), default="raftsman,peer,wait,floor", help="the systems")
     add("--release", metavar="COMMIT", help="also measure the server and the SDKs of this release, except in Rust")
     add("--rust-client", type=executable, help="the program built from clients/rust; `make bench` passes it")
     arguments = parser.parse_args()

@@ -12,9 +12,9 @@ LANGUAGES = ("python", "typescript", "go", "java", "rust")
 #: setup.sh builds the clients here.
 BUILDS = PEERS / "sdk"
 FLOOR_PROGRAM = BUILDS / "floor/floor"
-#: This is the order of a round, in which Raftsman runs between the systems that share its workload. WAITAOF is a peer on
+#: This is the order of a round, in which Raftsman runs between the systems that share its workload. WAITING_PEER is a peer on
 #: Redis whose submits wait for a replica.
-SIDES = RELEASE, RAFTSMAN, PEER, WAITAOF, FLOOR = "release", "raftsman", "peer", "waitaof", "floor"
+SIDES = RELEASE, RAFTSMAN, PEER, WAITING_PEER, FLOOR = "release", "raftsman", "peer", "wait", "floor"
 
 
 @dataclass(frozen=True)
@@ -55,13 +55,13 @@ class System:
     def name(self) -> str:
         if self.side == RELEASE:
             return str(self.release)
-        if self.side == WAITAOF:
-            return f"{PEER_OF[self.language].name}-{WAITAOF}"
+        if self.side == WAITING_PEER:
+            return f"{PEER_OF[self.language].name}-{WAITING_PEER}"
         return self.peer.name if self.peer else self.side
 
     @property
     def peer(self) -> Peer | None:
-        return PEER_OF[self.language] if self.side in (PEER, WAITAOF) else None
+        return PEER_OF[self.language] if self.side in (PEER, WAITING_PEER) else None
 
     @property
     def build(self) -> Path:

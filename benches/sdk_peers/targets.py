@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from python_harness.figures import Figures
 
-from .systems import FLOOR, PEER, PEER_OF, RAFTSMAN, RELEASE, WAITAOF, System
+from .systems import FLOOR, PEER, PEER_OF, RAFTSMAN, RELEASE, WAITING_PEER, System
 
 #: The ratios of each round, for a pair of Raftsman and another system.
 Ratios = dict[tuple[System, System], list[Figures]]
@@ -40,7 +40,7 @@ TARGETS = (
     Target("java", PEER, RATE, (1, 6)),
     Target("go", PEER, RATE, (1, 8)),
     Target("python", PEER, RATE, (1, 15)),
-    *(Target(language, WAITAOF, figure) for language in ("typescript", "python") for figure in ("p50_ms", RATE)),
+    *(Target(language, WAITING_PEER, figure) for language in ("typescript", "python") for figure in ("p50_ms", RATE)),
     # These bounds apply to release 1002dbf2.
     *(Target(language, RELEASE, "p50_ms", (1, 0.8)) for language in PEER_OF),
     *(Target(language, RELEASE, RATE, (1.1 if language == "typescript" else 1, 1.5)) for language in PEER_OF),

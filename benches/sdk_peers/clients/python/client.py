@@ -81,7 +81,7 @@ def waiting_celery_roles() -> Roles:
 
 
 def main() -> None:
-    work, submit = {"raftsman": raftsman_roles, "celery": celery_roles, "celery-waitaof": waiting_celery_roles}[SYSTEM]()
+    work, submit = {"raftsman": raftsman_roles, "celery": celery_roles, "celery-wait": waiting_celery_roles}[SYSTEM]()
     forking.Process(target=work).start()
     noise, ids = base64.b64encode(random.randbytes(6 << 20)).decode(), itertools.count()
 

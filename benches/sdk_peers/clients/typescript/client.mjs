@@ -27,15 +27,15 @@ const systems = {
     const queue = await startBullMq(group, handle);
     return (payload) => queue.add("noop", payload);
   },
-  /** WAITAOF blocks the queue's connection, so the jobs that were added together share one. */
-  async "bullmq-waitaof"(group, handle) {
+  /** WAIT blocks the queue's connection, so the jobs that were added together share one. */
+  async "bullmq-wait"(group, handle) {
     const { Redis } = await import("ioredis");
     const redis = new Redis(address);
     const queue = await startBullMq(group, handle, redis);
     let nextWait;
     const wait = () => {
       nextWait = undefined;
-      return redis.call("WAITAOF", 1, 1, 0);
+      return redis.call("WAIT", 1, 0);
     };
     return async (payload) => {
       await queue.add("noop", payload);
