@@ -77,7 +77,7 @@ pub use domain::BizLogLevel;
 #[doc(inline)]
 pub use net::tls::Mode as TlsMode;
 #[cfg(feature = "sdk")]
-pub use protocol::Payload;
+pub use protocol::{Payload, pb::RunFailure, pb::RunFailureCause};
 #[cfg(feature = "sdk")]
 pub use tasktracker::{
     BizLogger, JobContext, JobError, JobResult, JobRunner, RawRunner, SignalTimeout, TaskTracker,

@@ -19,7 +19,7 @@ import { EMPTY_REQUEST, HTTP_KIND, requestDraftOf, requestOf } from './request-d
  *   counts_skipped: boolean,
  *   priority: string, retries: string, backoff: string, run_timeout: string, start_deadline: string,
  *   allow_overlap: boolean, misfire: 'once' | 'skip' | 'catch_up', catch_up: string, on_conflict: string, feedback: string, at_most_once: boolean,
- *   close_failures: boolean,
+ *   close_failures: boolean, failure_handler: string, reclaims_max: string,
  *   description: string, owner: string, tags: string,
  *   sharding: string, shards: string, parallel: string, tolerate: string, labels: string, sticky_key: string,
  *   on_failure: boolean, on_recovery: boolean, failures_in_a_row: string, running_longer_than: string, no_success_for: string,
@@ -65,6 +65,8 @@ export const emptyDraft = () => ({
   retries: '',
   at_most_once: false,
   close_failures: false,
+  failure_handler: '',
+  reclaims_max: '',
   backoff: '',
   run_timeout: '',
   start_deadline: '',
@@ -188,6 +190,8 @@ export function draftOf(stored) {
     retries: retry.retries_max ? String(retry.retries_max) : '',
     at_most_once: Boolean(spec.at_most_once),
     close_failures: spec.close_failures === 'ON_SUCCESS',
+    failure_handler: spec.failure_handler ?? '',
+    reclaims_max: String(spec.reclaims_max ?? ''),
     backoff: retry.exponential
       ? [retry.exponential.initial, retry.exponential.max].map(editableDuration).join('..')
       : editableDuration(retry.fixed),
@@ -338,6 +342,8 @@ function formFields(draft) {
     job.retry = { retries_max: Number(draft.retries), ...backoffOf(draft.backoff) }
   if (draft.at_most_once) job.at_most_once = true
   if (periodic && draft.close_failures) job.close_failures = 'ON_SUCCESS'
+  if (draft.failure_handler.trim()) job.failure_handler = draft.failure_handler.trim()
+  if (draft.reclaims_max !== '') job.reclaims_max = Number(draft.reclaims_max)
   if (draft.run_timeout) job.run_timeout = draft.run_timeout.trim()
   if (draft.start_deadline) job.start_deadline = draft.start_deadline.trim()
   if (periodic && draft.allow_overlap) job.rely_on_previous_cycle = false

@@ -26,6 +26,8 @@ const FILE_KEYS = {
   run_timeout: 'timeout',
   misfire: 'misfire',
   close_failures: 'close_failures',
+  failure_handler: 'failure_handler',
+  reclaims_max: 'reclaims_max',
   rely_on_previous_cycle: 'allow_overlap',
 }
 

@@ -96,6 +96,20 @@ function RetriesCard({ controls: { draft, bind, field, checkField }, job }) {
         ${field('retry', t('backoff'), html`<input pattern=${BACKOFF_PATTERN} ...${bind('backoff')} placeholder="30s" />`, t('backoff.hint'))}
       </div>`
     }
+    <div class="fields">
+      ${field(
+        'failure_handler',
+        t('handler'),
+        html`<input maxlength="64" ...${bind('failure_handler')} placeholder=${t('none')} />`,
+        t('handler.hint'),
+      )}
+      ${field(
+        'reclaims_max',
+        t('reclaims.max'),
+        html`<input type="number" min="0" max="1000" ...${bind('reclaims_max')} />`,
+        t('reclaims.max.hint'),
+      )}
+    </div>
     ${checkField('at_most_once', t('at.most.once'), bind('at_most_once'), t('at.most.once.hint'))}
     ${
       (draft.when === 'cron' || draft.when === 'repeat') &&

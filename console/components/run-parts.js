@@ -58,6 +58,11 @@ export function runProperties(run, spec) {
     [t('due'), run.state === 'WAITING' && !run.parked && run.due_time && dateTime(run.due_time)],
     [t('finished.at'), run.end_time && zonedTime(run.end_time, spec)],
     [t('retried.by'), run.retried_by && html`<${RunLink} id=${run.retried_by} />`],
+    [
+      t('handler'),
+      run.failure_handler_job_id &&
+        html`<a href=${`/jobs/${run.failure_handler_job_id}`}>${run.failure_handler_job_id}</a>`,
+    ],
     [t('dismissed'), run.dismissed && t('yes')],
     [
       t('failure.kind'),

@@ -374,6 +374,7 @@ const FIELD_ERRORS = [
   ['marks a secret payload that was left out when the job was read, and there is no stored one to keep; remove the field and give the payload', '保密的任务数据不会被复制；请输入任务数据'],
   ['is an invalid request; the reason could quote the secret payload, so check it in a dry run without secret_payload', '请求无效；原因可能包含保密内容，请在不保密的情况下试运行以查看'],
   ['cannot be combined with retries; remove it, or set retry.retries_max to 0', '不能与重试同时使用；请取消此选项，或将重试次数设为 0'],
+  ["is the job's own kind; name the kind of a separate function", '不能是任务自身的类型；请填写另一个函数的类型'],
   ['cannot be combined with at_most_once, which this step sets or inherits; remove one of the two', '此步骤至多执行一次，不能重试；请去掉其中一项'],
   ['cannot be combined with a fixed delay, which has no fixed times to spread; remove one of the two', '不能与固定延迟同时使用；请去掉其中一项'],
   ['is empty; write a shell command', '请输入 Shell 命令'],

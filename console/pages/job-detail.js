@@ -20,6 +20,7 @@ import { LogDownload } from '../components/log-download.js'
 import { LifecycleToggle, LogTail, outputFilter } from '../components/log-tail.js'
 import { isFailure } from '../components/problems.js'
 import { RevisionHistory } from '../components/revisions.js'
+import { RunLink } from '../components/run-parts.js'
 import { DurationTrend, RunStrip } from '../components/run-summary.js'
 import { hasEnded, RunTimeline } from '../components/run-timeline.js'
 import { calendarUrl, Occurrences, previewCron, Schedule, zonedTime } from '../components/schedule.js'
@@ -272,6 +273,9 @@ export default function Job() {
             [t('priority'), spec.priority ?? 100],
             [t('retry.policy'), retryPolicy(spec.retry)],
             [t('at.most.once'), spec.at_most_once && t('yes')],
+            [t('reclaims.max'), spec.reclaims_max?.toString()],
+            [t('handler'), spec.failure_handler],
+            [t('handler.of'), job.failure && html`<${RunLink} id=${job.failure.run_id} />`],
             [t('close.failures'), spec.close_failures === 'ON_SUCCESS' && t('yes')],
             [t('timeout'), spec.run_timeout && duration(parseDuration(spec.run_timeout))],
             [t('feedback.group'), spec.need_feedback && spec.submit_node_group],

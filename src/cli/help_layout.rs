@@ -45,7 +45,7 @@ const JOB_OPTIONS: &Sections = &[
     ),
     (
         "Retries and time limits",
-        "retries* timeout* backoff jitter start-deadline at-most-once no-at-most-once",
+        "retries* timeout* backoff jitter start-deadline at-most-once no-at-most-once reclaims-max failure-handler",
     ),
     (
         "Shards, steps and routing",

@@ -66,6 +66,8 @@ impl Submit {
         let submit = Submit::raw(client, P::KIND.into(), json.unwrap_or_default().into());
         let submit = if P::AT_MOST_ONCE { submit.at_most_once() } else { submit };
         let submit = if P::SECRET_PAYLOAD { submit.secret_payload() } else { submit };
+        let submit =
+            if P::HAS_FAILURE_HANDLER { submit.failure_handler(P::failure_handler_kind()) } else { submit };
         Submit { invalid, order: Some(StableOrder::of::<P>()), ..submit.content_type(JSON) }
     }
 
@@ -393,6 +395,19 @@ impl Submit {
     #[doc(alias = "tags")]
     pub fn tag(mut self, tag: impl Into<String>) -> Submit {
         self.job.tags.push(tag.into());
+        self
+    }
+
+    /// Sets the kind of the job that the cluster creates for each run that fails, is terminated or misses its start deadline.
+    /// Default: the handler of [`Payload::HAS_FAILURE_HANDLER`], if any.
+    pub fn failure_handler(mut self, kind: impl Into<String>) -> Submit {
+        self.job.failure_handler = Some(kind.into());
+        self
+    }
+
+    /// Sets how often a run may lose its TaskTracker and start again. It can only lower the cluster's `reclaims_max`.
+    pub fn reclaims_max(mut self, reclaims: u32) -> Submit {
+        self.job.reclaims_max = Some(wire_count(reclaims));
         self
     }
 

@@ -187,6 +187,18 @@ impl JobUpdate {
         self.repeat_field("repeat.count_runs", |repeat| repeat.count_runs = Some(enabled))
     }
 
+    /// Sets or removes the kind of the job's failure handler.
+    #[must_use]
+    pub fn failure_handler(self, kind: Option<&str>) -> JobUpdate {
+        self.field("failure_handler", |job| job.failure_handler = kind.map(str::to_owned))
+    }
+
+    /// Sets or removes the job's own limit on reclaims.
+    #[must_use]
+    pub fn reclaims_max(self, reclaims: Option<u32>) -> JobUpdate {
+        self.field("reclaims_max", |job| job.reclaims_max = reclaims.map(super::step::wire_count))
+    }
+
     /// Sets what closes the failures of a cron or repeat job.
     #[must_use]
     pub fn close_failures(self, policy: CloseFailures) -> JobUpdate {

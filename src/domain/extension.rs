@@ -16,8 +16,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{
-    CalendarName, CloseFailures, Debounce, FanOut, JobGate, Labels, Millis, NotifyPolicy, Owner, Parent,
-    ReportOn, Route, SpawnTarget, Tag, Timestamp, Workflow,
+    CalendarName, CloseFailures, Debounce, FanOut, JobGate, Kind, Labels, Millis, NotifyPolicy, Owner,
+    Parent, ReportOn, Route, SpawnTarget, Tag, Timestamp, Workflow,
 };
 
 /// A set of tagged fields. Declare one with [`extension!`].
@@ -526,4 +526,16 @@ job_fields! {
     /// Whether the cluster has set `secret_payload`, because a TaskTracker declared the kind secret. It is no part of the definition.
     [tag 200, level 20, patch none, inherit None, metadata true]
     secret_by_kind: bool = false,
+
+    /// The kind of the job that the cluster creates for each failed run.
+    [tag 220, level 20, patch 220, inherit Backfills, metadata false]
+    failure_handler: Option<Kind> = None,
+
+    /// Lowers the cluster's limit on the reclaims of a run.
+    [tag 221, level 20, patch 221, inherit All, metadata false]
+    reclaims_max: Option<u32> = None,
+
+    /// Set for a failure handler. Only the state machine sets it.
+    [tag 222, level 20, patch none, inherit None, metadata false]
+    failure: Option<Box<super::RunFailure>> = None,
 }

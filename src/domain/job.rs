@@ -45,6 +45,8 @@ pub mod limits {
     pub const TAGS_MAX: usize = 16;
     /// The largest number of consecutive failures that a notification policy may wait for.
     pub const FAILURES_IN_A_ROW_MAX: u32 = 10_000;
+    /// The largest `reclaims_max` of a job or of the cluster.
+    pub const RECLAIMS_MAX: u32 = 1000;
 }
 
 /// W3C trace context, carried from the submit to the runner and not interpreted.
@@ -273,6 +275,7 @@ impl JobSpec {
         self.check_workflow_fields(&mut errors);
         self.check_flow_control(&mut errors);
         self.check_on_demand(&mut errors);
+        self.check_failure_fields(&mut errors);
         if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 

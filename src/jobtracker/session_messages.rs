@@ -36,6 +36,8 @@ pub struct Hello {
     pub traits: TrackerTraits,
     /// The kinds whose payloads are secret. The TaskTracker accepts each of them.
     pub secret_kinds: BTreeSet<Kind>,
+    /// The kinds of the failure handlers that it accepts although `kinds` is empty.
+    pub handler_kinds: BTreeSet<Kind>,
     pub labels: Labels,
     pub running: BTreeSet<ExecutionId>,
     /// The executions whose results have not been acknowledged yet.

@@ -11,7 +11,8 @@ use raftsman_domain::workflow::WORKFLOW_KIND;
 use raftsman_domain::{
     Backoff, CloseFailures, ContentType, CronSchedule, DstRule, FieldError, JobSpec, Kind, Millis,
     MisfirePolicy, NodeGroup, NotifyPolicy, OnConflict, Owner, PRIORITY_DEFAULT, RepeatSchedule, ReportOn,
-    RetryPolicy, Schedule, SecretParams, Tag, TaskId, Timestamp, TraceContext, limits,
+    RetryPolicy, RunFailure, RunFailureCause, Schedule, SecretParams, Tag, TaskId, Timestamp, TraceContext,
+    limits,
 };
 
 use super::convert::{octet_stream, read_enum};
@@ -72,6 +73,8 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         secret_payload,
         payload_withheld,
         close_failures,
+        failure_handler,
+        reclaims_max,
         // `take_extension` and `gate::read_fields` have read the remaining fields.
         steps: _,
         on_failure: _,
@@ -156,6 +159,17 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
     }
     if self::close_failures(close_failures, &mut violations) == CloseFailures::OnSuccess {
         spec.extension.close_failures = CloseFailures::OnSuccess;
+    }
+    if let Some(kind) = failure_handler.filter(|kind| !kind.is_empty()) {
+        let parsed = Kind::new(kind).map_err(|error| FieldError::new("failure_handler", error.problem));
+        spec.extension.failure_handler = violations.unwrap_or_record(parsed.map(Some), || None);
+    }
+    if let Some(count) = reclaims_max {
+        spec.extension.reclaims_max = u32::try_from(count).ok();
+        if count < 0 {
+            violations
+                .add("reclaims_max", format!("is {count}; must be between 0 and {}", limits::RECLAIMS_MAX));
+        }
     }
     if continues && matches!(spec.schedule, Schedule::Repeat(_)) && !spec.is_on_demand() {
         spec.extension.keeps_position = true;
@@ -415,6 +429,8 @@ impl pb::Job {
             counts_skipped,
             secret_payload,
             close_failures,
+            failure_handler,
+            reclaims_max,
             // `extension_to_pb` and `gate::write_fields` convert these fields.
             workflow: _,
             sharding: _,
@@ -433,6 +449,7 @@ impl pb::Job {
             keeps_position: _,
             secret_by_kind: _,
             parent: _,
+            failure: _,
         } = &*spec.extension;
         let notify = pb::NotifyPolicy {
             finish_within: finish_within.map(duration),
@@ -469,6 +486,8 @@ impl pb::Job {
             secret_payload: secret_payload.then_some(true),
             close_failures: (*close_failures != CloseFailures::Manually)
                 .then(|| pb::CloseFailures::from(*close_failures).into()),
+            failure_handler: failure_handler.as_ref().map(ToString::to_string),
+            reclaims_max: reclaims_max.map(|count| i32::try_from(count).unwrap_or(i32::MAX)),
             ..workflow_fields
         };
         if let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule {
@@ -505,6 +524,30 @@ impl From<CloseFailures> for pb::CloseFailures {
         match policy {
             CloseFailures::Manually => pb::CloseFailures::Manually,
             CloseFailures::OnSuccess => pb::CloseFailures::OnSuccess,
+        }
+    }
+}
+
+impl From<&RunFailure> for pb::RunFailure {
+    fn from(failure: &RunFailure) -> pb::RunFailure {
+        let cause = match failure.cause {
+            RunFailureCause::Failed => pb::RunFailureCause::Failed,
+            RunFailureCause::RetriesExhausted => pb::RunFailureCause::RetriesExhausted,
+            RunFailureCause::WorkerLost => pb::RunFailureCause::WorkerLost,
+            RunFailureCause::TimedOut => pb::RunFailureCause::TimedOut,
+            RunFailureCause::Terminated => pb::RunFailureCause::Terminated,
+            RunFailureCause::StartDeadline => pb::RunFailureCause::StartDeadline,
+            RunFailureCause::StepFailed => pb::RunFailureCause::StepFailed,
+        };
+        pb::RunFailure {
+            run_id: failure.run.to_string(),
+            job_id: failure.run.job.to_string(),
+            task_id: failure.task_id.to_string(),
+            kind: failure.kind.to_string(),
+            planned_time: Some(timestamp(failure.planned)),
+            cause: cause.into(),
+            error: failure.error.clone(),
+            outcome_unknown: failure.outcome_unknown,
         }
     }
 }
@@ -631,6 +674,15 @@ mod tests {
             JobSpec { schedule: Schedule::Repeat(repeat), ..base.clone() },
             JobSpec { schedule: Schedule::Repeat(endless), ..base.clone() },
             base.clone().into_on_demand(),
+            JobSpec {
+                extension: JobExtension {
+                    failure_handler: Kind::new("k.failed").ok(),
+                    reclaims_max: Some(0),
+                    ..Default::default()
+                }
+                .into(),
+                ..base.clone()
+            },
             JobSpec {
                 schedule: Schedule::Repeat(repeat),
                 extension: JobExtension { at_most_once: true, fixed_delay: true, ..Default::default() }

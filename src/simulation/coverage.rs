@@ -132,6 +132,8 @@ rare! {
     DispatchesHeldBack: 0 per mille, "dispatches that were in flight when a hold began";
     StartsAfterHold: 0 per mille, "ordinary runs that started beside a suspect whose hold had ended";
     SuspectsAfterHold: 0 per mille, "suspects that started beside a suspect whose hold had ended";
+    // Likewise for the seeds of failure handlers.
+    FailureHandlers: 0 per mille, "failure handlers created";
 }
 
 const COUNT: usize = EVENTS.len();

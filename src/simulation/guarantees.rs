@@ -260,6 +260,7 @@ fn check_final_state(
         }
         (FinalState::Dead, _) => true,
         (FinalState::Cancelled, _) if history.withdrawn.contains(&run) => false,
+        (FinalState::Cancelled, _) if super::failure_handlers::is_overtaken(history, run.job) => false,
         (FinalState::Cancelled, _) if history.children.contains_key(&run) => {
             !history.may_be_cancelled_by_root(run)
         }

@@ -37,6 +37,7 @@ mod coverage;
 mod drain;
 #[cfg(test)]
 mod environment;
+mod failure_handlers;
 #[cfg(feature = "simulation")]
 mod full_cluster;
 mod gates;

@@ -108,7 +108,11 @@ impl World {
             WorkloadKind::Plain => {}
         }
         let now = self.true_time();
-        let jobs = jobs::batch(&mut self.rng, now, size);
+        let mut jobs = jobs::batch(&mut self.rng, now, size);
+        if self.has_failure_handlers && self.machine().feature_level() >= NEWEST {
+            jobs.iter_mut()
+                .for_each(|job| super::failure_handlers::add_fields(&mut self.rng, Arc::make_mut(job)));
+        }
         let request = self.request_key();
         if self.rng.percent(20) {
             self.race_cancel(&jobs[0]);

@@ -189,6 +189,13 @@ fn simulation_upholds_the_guarantees_of_shared_processes() {
     simulate_feature(processes::FIRST_SEED, &required);
 }
 
+#[test]
+#[ignore = "slow"]
+fn simulation_upholds_the_guarantees_of_failure_handlers() {
+    let required = [RareEvent::FailureHandlers, RareEvent::DeadByReclaims, RareEvent::LeaderChanges];
+    simulate_feature(super::failure_handlers::FIRST_SEED, &required);
+}
+
 /// Runs the first seeds of a feature's range, which must reach the required events.
 fn simulate_feature(first_seed: u64, required: &[RareEvent]) {
     let seeds = Seeds::select(first_seed..first_seed + SEEDS_DEFAULT);

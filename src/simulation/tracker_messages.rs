@@ -10,8 +10,13 @@ pub(super) fn convert_hello(hello: Hello, stream_number: u64) -> real::Hello {
         hello;
     // A TaskTracker that declares traits also declares its first kind secret, which must change nothing but what is shown.
     let secret_kinds = kinds.iter().take(usize::from(traits.fixed_identity)).cloned().collect();
+    // One that accepts all kinds also accepts failure handlers.
+    let handler_kind = super::jobs::kind(super::failure_handlers::KIND);
+    let handler_kinds =
+        (traits.fixed_identity && kinds.is_empty()).then_some(handler_kind).into_iter().collect();
     real::Hello {
         secret_kinds,
+        handler_kinds,
         node_group,
         identity,
         start,

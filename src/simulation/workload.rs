@@ -15,7 +15,7 @@ use super::gates::{BreakerChecker, StartChecker};
 use super::history::{CheckFailure, History};
 use super::rng::Rng;
 use super::tracker::{Ms, Tracker};
-use super::{guarantees, workflows};
+use super::{failure_handlers, guarantees, workflows};
 
 /// The jobs that the clients of a seed submit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,7 +59,8 @@ impl Workload {
         }
         history.entry(entry, applied)?;
         let checked = match self.kind {
-            WorkloadKind::Plain | WorkloadKind::Workflows => Ok(()),
+            WorkloadKind::Plain => failure_handlers::check_entry(applied, machine, history),
+            WorkloadKind::Workflows => Ok(()),
             WorkloadKind::Gates => self
                 .start_checker
                 .entry((entry, applied), machine, history)

@@ -165,6 +165,7 @@ pub(super) struct World {
     pub(super) workload: Workload,
     /// Whether TaskTrackers of both node groups share processes.
     pub(super) has_shared_processes: bool,
+    pub(super) has_failure_handlers: bool,
 }
 
 impl World {
@@ -173,7 +174,8 @@ impl World {
         // The start is an ordinary day, the last seconds of 2030, or just before a DST transition in Berlin
         // or Lord Howe.
         let epoch = *rng.pick(&[1_900_000_000_000, 1_924_991_970_000, 1_900_630_760_000, 1_901_199_500_000]);
-        let has_shared_processes = seed >= processes::FIRST_SEED;
+        let has_failure_handlers = seed >= super::failure_handlers::FIRST_SEED;
+        let has_shared_processes = seed >= processes::FIRST_SEED && !has_failure_handlers;
         let kind = match seed {
             processes::FIRST_SEED.. => WorkloadKind::Plain,
             checkpoints::FIRST_SEED.. => WorkloadKind::Checkpoints,
@@ -207,6 +209,7 @@ impl World {
             healing: false,
             workload: Workload::new(kind),
             has_shared_processes,
+            has_failure_handlers,
         };
         world.populate();
         if has_shared_processes {
@@ -222,12 +225,19 @@ impl World {
         for node in 0..NODES {
             self.cluster.offsets[node] = self.rng.between(0, 2 * SKEW) as i64 - SKEW as i64;
         }
-        let extra = self.rng.below(4);
-        for number in 0..jobs::GROUPS.len() + extra {
+        let ordinary = jobs::GROUPS.len() + self.rng.below(4);
+        let for_handlers = if self.has_failure_handlers { jobs::GROUPS.len() } else { 0 };
+        for number in 0..ordinary + for_handlers {
             let group = NodeGroup::new(jobs::GROUPS[number % 2]).expect("a short name");
             let identity = Identity::new(format!("w{number}")).expect("a short name");
             let takes_all = number < jobs::GROUPS.len() || self.rng.percent(50);
-            let kinds = if takes_all { BTreeSet::new() } else { [jobs::kind(jobs::KINDS[0])].into() };
+            let kinds = if number >= ordinary {
+                [jobs::kind(super::failure_handlers::KIND)].into()
+            } else if takes_all {
+                BTreeSet::new()
+            } else {
+                [jobs::kind(jobs::KINDS[0])].into()
+            };
             let capacity = self.rng.between(1, 6) as u32;
             self.trackers.push(Tracker::new(group, identity, kinds, capacity));
             self.backlogs.push(Vec::new());

@@ -204,6 +204,13 @@ impl Restore {
     /// # Errors
     /// Fails if the disk fails.
     pub fn step(&mut self, machine: &mut StateMachine) -> Result<bool, BaseError> {
+        machine.tables.is_restoring = true;
+        let has_more = self.advance(machine);
+        machine.tables.is_restoring = false;
+        has_more
+    }
+
+    fn advance(&mut self, machine: &mut StateMachine) -> Result<bool, BaseError> {
         if machine.feature_level() < FLOOR {
             let raise = RaiseLevel { to: FLOOR };
             machine.apply_unlogged(machine.now(), |change| raise_level::apply(change, &raise))?;

@@ -250,6 +250,11 @@ impl JobContext {
         self.push.reclaims
     }
 
+    /// Returns the failure that this job handles, if it is a failure handler.
+    pub fn failure(&self) -> Option<&pb::RunFailure> {
+        self.push.failure.as_ref()
+    }
+
     /// Returns the identity of the TaskTracker that runs this execution.
     pub fn tasktracker(&self) -> &str {
         &self.link.identity

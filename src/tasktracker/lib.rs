@@ -31,6 +31,7 @@ mod endpoint;
 mod environment;
 mod excerpt;
 mod failure;
+mod failure_handler;
 mod handle;
 mod health;
 #[cfg(feature = "cli")]
@@ -553,6 +554,7 @@ impl TaskTrackerBuilder {
             node_group: node_group.as_str().into(),
             identity: identity.as_str().into(),
             secret_kinds: self.runners.secret_kinds.clone(),
+            failure_handler_kinds: self.runners.failure_handler_kinds.clone(),
             start_number: fastrand::u64(1..),
             process_number: process_number(),
             capacity: self.concurrency,

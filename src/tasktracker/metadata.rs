@@ -5,6 +5,8 @@
 //! because the submitter chooses their names.
 
 use raftsman_domain::Timestamp;
+use raftsman_domain::presentation::error_line;
+use raftsman_protocol::read_timestamp;
 
 use super::JobContext;
 
@@ -133,6 +135,50 @@ pub(super) const METADATA_FIELDS: &[MetadataField] = &[
         header: "x-raftsman-item-key",
         description: "The key of the item that is the job's payload, if any",
         value: |context| context.item_key().map(str::to_owned),
+    },
+    MetadataField {
+        variable: "RAFTSMAN_FAILURE_CAUSE",
+        header: "x-raftsman-failure-cause",
+        description: "For a failure handler: what ended the run, such as `WORKER_LOST`",
+        value: |context| {
+            context.failure().map(|failure| failure.cause().as_str_name().replace("RUN_FAILURE_CAUSE_", ""))
+        },
+    },
+    MetadataField {
+        variable: "RAFTSMAN_FAILURE_ERROR",
+        header: "x-raftsman-failure-error",
+        description: "The main line of that run's error",
+        value: |context| context.failure().map(|failure| error_line(&failure.error)),
+    },
+    MetadataField {
+        variable: "RAFTSMAN_FAILURE_OUTCOME_UNKNOWN",
+        header: "x-raftsman-failure-outcome-unknown",
+        description: "`true` if its at-most-once work may or may not have happened, otherwise `false`",
+        value: |context| context.failure().map(|failure| failure.outcome_unknown.to_string()),
+    },
+    MetadataField {
+        variable: "RAFTSMAN_FAILURE_RUN_ID",
+        header: "x-raftsman-failure-run-id",
+        description: "Its run id",
+        value: |context| context.failure().map(|failure| failure.run_id.clone()),
+    },
+    MetadataField {
+        variable: "RAFTSMAN_FAILURE_TASK_ID",
+        header: "x-raftsman-failure-task-id",
+        description: "Its task id",
+        value: |context| context.failure().map(|failure| failure.task_id.clone()),
+    },
+    MetadataField {
+        variable: "RAFTSMAN_FAILURE_KIND",
+        header: "x-raftsman-failure-kind",
+        description: "Its kind",
+        value: |context| context.failure().map(|failure| failure.kind.clone()),
+    },
+    MetadataField {
+        variable: "RAFTSMAN_FAILURE_PLANNED_TIME",
+        header: "x-raftsman-failure-planned-time",
+        description: "Its scheduled time",
+        value: |context| Some(read_timestamp(context.failure()?.planned_time?).ok()?.to_string()),
     },
     MetadataField {
         variable: "TRACEPARENT",

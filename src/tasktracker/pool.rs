@@ -53,6 +53,7 @@ pub(super) struct Runners {
     pub(super) by_kind: BTreeMap<String, Arc<dyn RawRunner>>,
     pub(super) any: Option<Arc<dyn RawRunner>>,
     pub(super) secret_kinds: Vec<String>,
+    pub(super) failure_handler_kinds: Vec<String>,
     pub(super) middleware: Vec<Middleware>,
     pub(super) on_failure: Option<FailureHook>,
 }

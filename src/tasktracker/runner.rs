@@ -115,12 +115,19 @@ pub(super) struct TypedSettings {
 pub(super) struct TypedRunner<P, R> {
     runner: R,
     pub(super) settings: Arc<TypedSettings>,
+    /// The payload of a failure handler is that of its job, whose at-most-once declaration does not cover the handler.
+    pub(super) is_at_most_once: bool,
     payload: PhantomData<fn(P)>,
 }
 
 impl<P: Payload, R: JobRunner<P>> TypedRunner<P, R> {
     pub(super) fn new(runner: R) -> TypedRunner<P, R> {
-        TypedRunner { runner, settings: Arc::default(), payload: PhantomData }
+        TypedRunner {
+            runner,
+            settings: Arc::default(),
+            is_at_most_once: P::AT_MOST_ONCE,
+            payload: PhantomData,
+        }
     }
 
     async fn run_typed(&self, context: JobContext, payload: Bytes) -> JobResult<Bytes> {
@@ -135,7 +142,7 @@ impl<P: Payload, R: JobRunner<P>> TypedRunner<P, R> {
             let is_retried = P::RETRY_UNDECODABLE && !self.settings.fail_undecodable.load(Ordering::Relaxed);
             if is_retried { anyhow::Error::msg(why) } else { JobError::fail(why) }
         })?;
-        if P::AT_MOST_ONCE
+        if self.is_at_most_once
             && !context.push.at_most_once()
             && !self.settings.ignore_at_most_once.load(Ordering::Relaxed)
         {

@@ -105,6 +105,17 @@ visit('the form sets close_failures', cluster, async ({ page, click, sees }, { c
   assert.equal((await jobOf(call, id)).spec.close_failures, 'ON_SUCCESS')
 })
 
+visit('the form sets a failure handler', cluster, async ({ page, click, sees }, { call }) => {
+  const { id } = await submit(call, 'upload', DISTANT)
+  await page.goto(`/jobs/new?edit=${id}`)
+  await page.locator('[name=failure_handler]').fill('upload.failed')
+  await page.locator('[name=reclaims_max]').fill('0')
+  await click('Save')
+  await sees('upload.failed', page.getByRole('region', { name: 'Settings' }))
+  const { spec } = await jobOf(call, id)
+  assert.deepEqual([spec.failure_handler, spec.reclaims_max], ['upload.failed', 0])
+})
+
 let outage
 /** Fifteen schedules fail twice and recover. Another still fails, and a third kind has recovered from an unknown outcome. */
 const afterOutage = () =>

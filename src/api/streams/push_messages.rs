@@ -65,6 +65,7 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
         retry_backoff: (spec.kind.as_str() == HTTP_KIND)
             .then(|| duration(spec.retry.delay(push.run, push.retries + 1))),
         retries_left: Some(retries_max.saturating_sub(push.retries)),
+        failure: spec.extension.failure.as_deref().map(pb::RunFailure::from),
     }
 }
 

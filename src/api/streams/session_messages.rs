@@ -43,13 +43,10 @@ pub(crate) fn hello(hello: pb::Hello) -> Result<Hello, Vec<FieldError>> {
     violations.extend(Route::check_labels(&hello.labels, Route::OFFERED_LABELS_MAX).err());
     // A token's scope limits `kinds`, so a TaskTracker cannot hide the payloads of others.
     let is_accepted = |kind: &String| hello.kinds.is_empty() || hello.kinds.contains(kind);
-    let mut secret_kinds = BTreeSet::new();
-    for kind in hello.secret_kinds.into_iter().filter(is_accepted) {
-        match Kind::new(kind) {
-            Ok(kind) => secret_kinds.extend([kind]),
-            Err(violation) => violations.push(violation),
-        }
-    }
+    let [secret_kinds, handler_kinds] = [hello.secret_kinds, hello.failure_handler_kinds].map(|declared| {
+        let accepted = declared.into_iter().filter(is_accepted).map(Kind::new);
+        accepted.filter_map(|kind| kind.map_err(|violation| violations.push(violation)).ok()).collect()
+    });
     let kinds: Result<BTreeSet<Kind>, FieldError> = hello.kinds.into_iter().map(Kind::new).collect();
     match (group, identity, kinds) {
         (Ok(node_group), Ok(identity), Ok(kinds)) if violations.is_empty() => Ok(Hello {
@@ -65,6 +62,7 @@ pub(crate) fn hello(hello: pb::Hello) -> Result<Hello, Vec<FieldError>> {
             capacity: hello.capacity,
             kinds,
             secret_kinds,
+            handler_kinds,
             labels: hello.labels,
             running: ids(hello.running),
             unacknowledged: ids(hello.owed),

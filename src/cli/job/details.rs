@@ -124,6 +124,9 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("Key:", spec.gate.as_ref().map(|gate| gate.key.clone()).unwrap_or_default()),
         ("Debounce:", spec.debounce.map(debounce_text).unwrap_or_default()),
         ("At most once:", if spec.at_most_once() { "yes" } else { "" }.to_owned()),
+        ("Reclaims max:", spec.reclaims_max.map(|count| count.to_string()).unwrap_or_default()),
+        ("Failure handler:", spec.failure_handler().to_owned()),
+        ("Handles:", job.failure.as_ref().map(failure_text).unwrap_or_default()),
         ("Close failures:", if spec.closes_failures_on_success() { "on success" } else { "" }.to_owned()),
         ("Schedule:", schedule_text(&spec)),
         ("Calendar:", calendar_text(&spec)),
@@ -200,6 +203,10 @@ fn preview(bytes: &[u8], field: &str) -> String {
         Ok(_) => format!("{} ({size}; see --raw {field})", shortened(bytes)),
         Err(_) => format!("{size} of binary data; see --raw {field}"),
     }
+}
+
+fn failure_text(failure: &pb::RunFailure) -> String {
+    format!("the failure of run {} ({}): {}", failure.run_id, failure.task_id, error_line(&failure.error))
 }
 
 fn parent_text(parent: &pb::Parent) -> String {

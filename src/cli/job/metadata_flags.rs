@@ -1,4 +1,4 @@
-//! The flags that set a job's description, owner, tags and notification policy, and those that filter by them.
+//! The flags that set a job's description, owner, tags and handling of failures, and those that filter by them.
 
 use clap::builder::NonEmptyStringValueParser;
 use raftsman_protocol::pb;
@@ -42,6 +42,12 @@ pub(super) struct MetadataFlags {
     /// What closes the failures of a cron or repeat job; manually for a new job
     #[arg(long, value_enum, ignore_case = true, value_name = "WHEN")]
     close_failures: Option<CloseFailures>,
+    /// Kind of the job that the cluster creates for each failed run, with the run's input and error; '' removes it
+    #[arg(long, value_name = "KIND")]
+    failure_handler: Option<String>,
+    /// How often a run may lose its TaskTracker and start again; it can only lower the cluster's reclaims_max
+    #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
+    reclaims_max: Option<i32>,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -79,6 +85,8 @@ impl MetadataFlags {
             tags: self.tags.clone(),
             notify: (notify != pb::NotifyPolicy::default()).then_some(notify),
             close_failures: self.close_failures.and_then(CloseFailures::to_wire),
+            failure_handler: self.failure_handler.clone().filter(|kind| !kind.is_empty()),
+            reclaims_max: self.reclaims_max,
             ..job
         }
     }
@@ -97,6 +105,8 @@ impl MetadataFlags {
             ("notify.finish_within", self.notify_finish_within.is_some()),
             ("notify.report_on", self.notify_report_on.is_some()),
             ("close_failures", self.close_failures.is_some()),
+            ("failure_handler", self.failure_handler.is_some()),
+            ("reclaims_max", self.reclaims_max.is_some()),
         ];
         paths.into_iter().filter(|(_, is_given)| *is_given).map(|(path, _)| path.to_owned()).collect()
     }

@@ -38,6 +38,8 @@ pub(super) fn lines(run: &pb::Run) -> impl Iterator<Item = (&'static str, String
         run.parked.as_ref().map(|parked| ("Parked:", parked_text(parked))),
         run.has_checkpoints.then(|| ("Checkpoints:", format!("see `raftsman job checkpoints {id}`"))),
         run.outcome_unknown.then(|| ("Outcome:", outcome())),
+        (!run.failure_handler_job_id.is_empty())
+            .then(|| ("Handled by:", format!("job {}", run.failure_handler_job_id))),
     ];
     lines.into_iter().flatten()
 }

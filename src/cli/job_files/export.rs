@@ -184,10 +184,11 @@ impl ExportArgs {
     fn matches(&self, job: &pb::StoredJob) -> bool {
         let is =
             |filter: &Option<String>, value: &String| filter.as_ref().is_none_or(|wanted| wanted == value);
-        // The children of workflows and backfills have no definition that could be applied.
+        // Failure handlers and the children of workflows and backfills have no definition that could be applied.
         let is_backfill = |step: &pb::Step| matches!(step.fan_out, Some(pb::step::FanOut::PlannedTimes(_)));
         job.spec.as_ref().is_some_and(|spec| {
             job.parent.is_none()
+                && job.failure.is_none()
                 && !spec.steps.iter().any(is_backfill)
                 && is(&self.node_group, &spec.node_group)
                 && is(&self.task_id, &spec.task_id)

@@ -467,10 +467,11 @@ impl JobSpec {
         self.run_timeout.filter(|_| self.extension.workflow.is_some())
     }
 
-    /// Returns every node group and kind that the job's steps can execute or that it may spawn. A token must be
-    /// allowed to submit all of them.
+    /// Returns every node group and kind that the job's steps or its failure handler can execute, or that it may spawn.
+    /// A token must be allowed to submit all of them.
     pub fn step_targets(&self) -> BTreeSet<(NodeGroup, Kind)> {
         let mut targets = self.spawn_targets();
+        targets.extend(self.extension.failure_handler.clone().map(|kind| (self.node_group.clone(), kind)));
         targets
             .extend(self.extension.workflow.iter().flat_map(|workflow| workflow.targets(&self.node_group)));
         targets

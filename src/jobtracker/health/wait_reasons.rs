@@ -66,6 +66,21 @@ struct Demand {
     labels: Labels,
     pin: Option<Identity>,
     is_sticky: bool,
+    /// Whether a TaskTracker must name the kind.
+    is_handler: bool,
+}
+
+impl Demand {
+    fn new(group: &NodeGroup, kind: &Kind, route: Option<&Route>) -> Demand {
+        Demand {
+            group: group.clone(),
+            kind: kind.clone(),
+            labels: route.map(|route| route.labels.clone()).unwrap_or_default(),
+            pin: route.and_then(|route| route.pin.clone()),
+            is_sticky: route.is_some_and(|route| route.sticky_key.is_some()),
+            is_handler: false,
+        }
+    }
 }
 
 impl WaitExplanation {
@@ -175,8 +190,9 @@ impl<'a> WaitExplainer<'a> {
                     .or_else(|| self.gate_wait(run, active).map(WaitExplanation::of_gate))
             }
             (ActiveState::Ready { .. }, _) => {
+                let demand = Demand::new(&active.node_group, &active.kind, active.extension.route.as_deref());
                 let reason =
-                    self.of_demand(&active.node_group, &active.kind, active.extension.route.as_deref())?;
+                    self.explain_demand(Demand { is_handler: active.extension.is_handler, ..demand })?;
                 let reason = self.held_sticky_owner(active)?.unwrap_or(reason);
                 // A gate does not matter while no TaskTracker could take the run.
                 let has_tasktracker = reason.details.reason() == pb::WaitReason::SlotsBusy;
@@ -230,9 +246,8 @@ impl<'a> WaitExplainer<'a> {
             return self.of_new_run(spec).map(is_lacking);
         };
         for step in &workflow.steps {
-            let Some(kind) = step.kind.clone() else { continue };
-            let group = step.node_group.as_ref().unwrap_or(&spec.node_group).clone();
-            let demand = Demand { group, kind, labels: Labels::default(), pin: None, is_sticky: false };
+            let Some(kind) = &step.kind else { continue };
+            let demand = Demand::new(step.node_group.as_ref().unwrap_or(&spec.node_group), kind, None);
             if is_lacking(self.explain_demand(demand)?) {
                 return Ok(true);
             }
@@ -313,22 +328,8 @@ impl<'a> WaitExplainer<'a> {
     }
 
     fn of_new_run(&self, spec: &JobSpec) -> Result<WaitExplanation, BaseError> {
-        self.of_demand(&spec.node_group, &spec.kind, spec.route_for(&spec.payload).as_deref())
-    }
-
-    fn of_demand(
-        &self,
-        group: &NodeGroup,
-        kind: &Kind,
-        route: Option<&Route>,
-    ) -> Result<WaitExplanation, BaseError> {
-        self.explain_demand(Demand {
-            group: group.clone(),
-            kind: kind.clone(),
-            labels: route.map(|route| route.labels.clone()).unwrap_or_default(),
-            pin: route.and_then(|route| route.pin.clone()),
-            is_sticky: route.is_some_and(|route| route.sticky_key.is_some()),
-        })
+        let demand = Demand::new(&spec.node_group, &spec.kind, spec.route_for(&spec.payload).as_deref());
+        self.explain_demand(Demand { is_handler: spec.extension.failure.is_some(), ..demand })
     }
 
     fn explain_demand(&self, demand: Demand) -> Result<WaitExplanation, BaseError> {
@@ -531,6 +532,11 @@ fn why_not_taken(
     capable.retain(|t| t.row.accepts(kind, NEWEST));
     if capable.is_empty() {
         return Ok(WaitExplanation::new(pb::WaitReason::KindNotTaken, format!("{none} accepts kind {kind}")));
+    }
+    capable.retain(|t| !demand.is_handler || t.row.names(kind));
+    if capable.is_empty() {
+        let sentence = format!("{none} names kind {kind}, which a failure handler requires");
+        return Ok(WaitExplanation::new(pb::WaitReason::KindNotTaken, sentence));
     }
     // The labels of the job are reported first, because an upgrade would not add them.
     let (mut own_labels, mut has_old_worker) = (labels.clone(), false);

@@ -225,6 +225,7 @@ impl Term {
             process: self.process,
             traits: self.traits,
             secret_kinds: self.secret_kinds.clone(),
+            handler_kinds: BTreeSet::new(),
             stream_number: stream,
             capacity: 2,
             kinds: BTreeSet::new(),

@@ -254,6 +254,15 @@ pub struct Job {
     /// What closes the failures of a cron or repeat job. Defaults to MANUALLY.
     #[prost(enumeration = "CloseFailures", optional, tag = "54")]
     pub close_failures: ::core::option::Option<i32>,
+    /// The kind of the job that the cluster creates when a run ends FAILED or DEAD, is terminated or misses its start deadline.
+    /// That job gets the run's input and a RunFailure, and goes only to a TaskTracker that names its kind. It cannot be the
+    /// job's own kind, `sh` or `raftsman.http`.
+    #[prost(string, optional, tag = "55")]
+    pub failure_handler: ::core::option::Option<::prost::alloc::string::String>,
+    /// How often a run may lose its TaskTracker and start again, from 0 to 1,000. It can only lower the cluster's
+    /// `reclaims_max`. Steps and shards inherit it.
+    #[prost(int32, optional, tag = "56")]
+    pub reclaims_max: ::core::option::Option<i32>,
     /// The schedule. Defaults to `real_time`.
     #[prost(oneof = "job::Schedule", tags = "8, 9, 10, 11, 12")]
     pub schedule: ::core::option::Option<job::Schedule>,
@@ -298,6 +307,34 @@ pub mod job {
         #[prost(bool, tag = "32")]
         Broadcast(bool),
     }
+}
+/// The failure for which the cluster has created a failure handler.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunFailure {
+    /// The id of the failed run, such as `42.0/3`.
+    #[prost(string, tag = "1")]
+    pub run_id: ::prost::alloc::string::String,
+    /// The id of its job.
+    #[prost(string, tag = "2")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The task id of its job.
+    #[prost(string, tag = "3")]
+    pub task_id: ::prost::alloc::string::String,
+    /// The kind of its job.
+    #[prost(string, tag = "4")]
+    pub kind: ::prost::alloc::string::String,
+    /// The run's scheduled time.
+    #[prost(message, optional, tag = "5")]
+    pub planned_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// What ended the run.
+    #[prost(enumeration = "RunFailureCause", tag = "6")]
+    pub cause: i32,
+    /// The run's error. At most 8 KiB.
+    #[prost(string, tag = "7")]
+    pub error: ::prost::alloc::string::String,
+    /// True if the run or one of its steps was at most once and reported no result. Its work may or may not have happened.
+    #[prost(bool, tag = "8")]
+    pub outcome_unknown: bool,
 }
 /// The gate and key of a job or step.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -791,6 +828,59 @@ pub struct TaskKey {
     /// The job's task id.
     #[prost(string, tag = "2")]
     pub task_id: ::prost::alloc::string::String,
+}
+/// What ended a failed run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RunFailureCause {
+    /// Unspecified, or a value that this version does not recognize.
+    Unspecified = 0,
+    /// The job failed permanently.
+    Failed = 1,
+    /// The job raised an error or asked for a retry, and gets no further attempt.
+    RetriesExhausted = 2,
+    /// Its TaskTracker crashed or was lost, and the run may not start again.
+    WorkerLost = 3,
+    /// The last execution, or the workflow, exceeded the run timeout.
+    TimedOut = 4,
+    /// The run was terminated.
+    Terminated = 5,
+    /// The run did not start within the start deadline.
+    StartDeadline = 6,
+    /// A step or a shard failed.
+    StepFailed = 7,
+}
+impl RunFailureCause {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "RUN_FAILURE_CAUSE_UNSPECIFIED",
+            Self::Failed => "RUN_FAILURE_CAUSE_FAILED",
+            Self::RetriesExhausted => "RUN_FAILURE_CAUSE_RETRIES_EXHAUSTED",
+            Self::WorkerLost => "RUN_FAILURE_CAUSE_WORKER_LOST",
+            Self::TimedOut => "RUN_FAILURE_CAUSE_TIMED_OUT",
+            Self::Terminated => "RUN_FAILURE_CAUSE_TERMINATED",
+            Self::StartDeadline => "RUN_FAILURE_CAUSE_START_DEADLINE",
+            Self::StepFailed => "RUN_FAILURE_CAUSE_STEP_FAILED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RUN_FAILURE_CAUSE_UNSPECIFIED" => Some(Self::Unspecified),
+            "RUN_FAILURE_CAUSE_FAILED" => Some(Self::Failed),
+            "RUN_FAILURE_CAUSE_RETRIES_EXHAUSTED" => Some(Self::RetriesExhausted),
+            "RUN_FAILURE_CAUSE_WORKER_LOST" => Some(Self::WorkerLost),
+            "RUN_FAILURE_CAUSE_TIMED_OUT" => Some(Self::TimedOut),
+            "RUN_FAILURE_CAUSE_TERMINATED" => Some(Self::Terminated),
+            "RUN_FAILURE_CAUSE_START_DEADLINE" => Some(Self::StartDeadline),
+            "RUN_FAILURE_CAUSE_STEP_FAILED" => Some(Self::StepFailed),
+            _ => None,
+        }
+    }
 }
 /// How long a run holds the permit of a gate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -2318,6 +2408,9 @@ pub struct StoredJob {
     /// Who suspended the job, why and until when. Unset if it is not suspended.
     #[prost(message, optional, tag = "25")]
     pub suspension: ::core::option::Option<Suspension>,
+    /// Set if the job is a failure handler: the failure that it handles.
+    #[prost(message, optional, tag = "26")]
+    pub failure: ::core::option::Option<RunFailure>,
 }
 /// A condition that needs a person: work that has failed, is late, or cannot continue by itself. Deliberate pauses and
 /// ordinary queueing are not problems. `raftsman help alarms` lists the codes.
@@ -2918,6 +3011,9 @@ pub struct Run {
     /// `failure_group`.
     #[prost(string, tag = "38")]
     pub failure_group: ::prost::alloc::string::String,
+    /// The id of the failure handler that the end of this run created. Empty if there is none.
+    #[prost(string, tag = "39")]
+    pub failure_handler_job_id: ::prost::alloc::string::String,
 }
 /// The progress that a runner reports.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -19626,6 +19722,10 @@ pub struct Hello {
     /// job of such a kind that is submitted afterwards, whoever submits it.
     #[prost(string, repeated, tag = "20")]
     pub secret_kinds: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The kinds of the failure handlers that a TaskTracker with empty `kinds` accepts. A failure handler goes only to a
+    /// TaskTracker that lists its kind here or in `kinds`. It has no effect unless `kinds` is empty.
+    #[prost(string, repeated, tag = "30")]
+    pub failure_handler_kinds: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Confirms that the session is attached to the stream.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -19813,6 +19913,9 @@ pub struct JobPush {
     /// True if the job has `secret_payload`, which the steps that this execution returns then inherit.
     #[prost(bool, optional, tag = "33")]
     pub secret_payload: ::core::option::Option<bool>,
+    /// Set if the job is a failure handler: the failure that it handles.
+    #[prost(message, optional, tag = "40")]
+    pub failure: ::core::option::Option<RunFailure>,
 }
 /// Reports the results of executions.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -20207,6 +20310,9 @@ pub struct PollRequest {
     /// poll, it ends the wait of that poll. Set it in the first poll, and send such a copy in order to stop without delay.
     #[prost(bool, tag = "20")]
     pub no_wait: bool,
+    /// As in Hello. It must be the same in every poll of a process.
+    #[prost(string, repeated, tag = "30")]
+    pub failure_handler_kinds: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The jobs and instructions for a TaskTracker. The response also acknowledges the poll as a heartbeat: a quorum
 /// confirmed the leader at most 100 ms before the poll arrived.

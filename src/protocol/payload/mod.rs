@@ -43,4 +43,14 @@ pub trait Payload: Serialize + DeserializeOwned + Send + 'static {
     /// Whether a run of this kind must never start twice. A JobClient submits such jobs as at most once, and a TaskTracker with
     /// `enforce_at_most_once` also protects those that someone submits by name. It requires feature level 16.
     const AT_MOST_ONCE: bool = false;
+
+    /// Whether a JobClient submits such jobs with the failure handler `KIND.failed`, which a TaskTracker registers with
+    /// `register_failure_handler`.
+    const HAS_FAILURE_HANDLER: bool = false;
+
+    /// The kind of the failure handler.
+    #[doc(hidden)]
+    fn failure_handler_kind() -> String {
+        format!("{}.failed", Self::KIND)
+    }
 }

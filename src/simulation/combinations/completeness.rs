@@ -80,7 +80,7 @@ pub(super) fn has_same_work(old: &JobSpec, new: &JobSpec) -> bool {
         fixed_delay: _, at_most_once: _,
         // These have no state that an edit could lose.
         actor: _, backfill: _, keeps_position: _, route: _, may_spawn: _, finish_within: _, count_runs: _, counts_skipped: _, report_on: _,
-        secret_payload: _, secret_by_kind: _, close_failures: _,
+        secret_payload: _, secret_by_kind: _, close_failures: _, failure: _, reclaims_max: _, failure_handler: _,
     } = &**extension;
     (calendar, end) == (&old.extension.calendar, &old.extension.end)
 }

@@ -24,6 +24,7 @@ impl History {
         }
         let known = self.sessions.entry(session).or_default();
         known.kinds = online.kinds.iter().cloned().collect();
+        known.handler_kinds = online.extension.handler_kinds.clone();
         known.group = Some(online.node_group.clone());
         (known.capacity, known.process) = (online.capacity, online.extension.process);
     }
@@ -93,7 +94,9 @@ impl History {
         if self.executing_on(session).len() >= known.capacity as usize {
             return Err(format!("session {session} was given more than its {} slots", known.capacity));
         }
-        if !known.kinds.is_empty() && !known.kinds.contains(&push.spec.kind) {
+        let takes_all = known.kinds.is_empty()
+            && (push.spec.extension.failure.is_none() || known.handler_kinds.contains(&push.spec.kind));
+        if !takes_all && !known.kinds.contains(&push.spec.kind) {
             return Err(format!("session {session} was given kind {}", push.spec.kind));
         }
         if known.group.as_ref() != Some(&push.spec.node_group) {

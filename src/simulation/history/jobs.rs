@@ -16,24 +16,12 @@ impl History {
             return Err(format!("a submit returned {reply:?}"));
         };
         for (spec, response) in submit.jobs.iter().zip(responses) {
-            let from = self.now;
-            let revision = |number| Revision {
-                number,
-                spec: Arc::clone(spec),
-                from,
-                until: None,
-                keeps_first_time: false,
-                may_keep_next_time: false,
-                anchor: from,
-            };
             match response {
                 SubmitReply::Accepted(job) => {
                     if self.execution_with_key_of(*job, spec).is_some() {
                         self.count_event(RareEvent::SubmittedWhileCancelling);
                     }
-                    if self.jobs.insert(*job, vec![revision(1)]).is_some() {
-                        return Err(format!("job {job} was accepted twice"));
-                    }
+                    self.accepted(*job, spec)?;
                 }
                 SubmitReply::Exists(job) | SubmitReply::Conflict(job) | SubmitReply::Unchanged(job, _) => {
                     if !self.jobs.contains_key(job) {
@@ -41,13 +29,34 @@ impl History {
                     }
                     self.count_event(RareEvent::Exists);
                 }
-                SubmitReply::Replaced(job, number) => self.replaced(*job, revision(*number))?,
+                SubmitReply::Replaced(job, number) => {
+                    self.replaced(*job, self.new_revision(*number, spec))?
+                }
                 SubmitReply::Rejected => return Err("a valid job was rejected".into()),
                 SubmitReply::KnownRow => {}
                 SubmitReply::Refused(why) => return Err(format!("a valid job was refused: {why}")),
             }
         }
         Ok(())
+    }
+
+    pub(crate) fn accepted(&mut self, job: JobId, spec: &Arc<JobSpec>) -> Result<(), CheckFailure> {
+        match self.jobs.insert(job, vec![self.new_revision(1, spec)]) {
+            Some(_) => Err(format!("job {job} was accepted twice")),
+            None => Ok(()),
+        }
+    }
+
+    fn new_revision(&self, number: u32, spec: &Arc<JobSpec>) -> Revision {
+        Revision {
+            number,
+            spec: Arc::clone(spec),
+            from: self.now,
+            until: None,
+            keeps_first_time: false,
+            may_keep_next_time: false,
+            anchor: self.now,
+        }
     }
 
     /// Returns an executing run of another job with the task key of `spec`. No workload moves or renames a job.

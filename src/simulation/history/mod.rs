@@ -78,6 +78,7 @@ enum RequestIdentity {
 struct Session {
     capacity: u32,
     kinds: BTreeSet<Kind>,
+    handler_kinds: BTreeSet<Kind>,
     group: Option<NodeGroup>,
     is_offline: bool,
     process: u64,
@@ -123,6 +124,8 @@ pub(super) struct History {
     planned_periods: BTreeMap<(JobId, u32), Vec<calendars::PlannedPeriod>>,
     /// The children of workflows that were dispatched.
     pub(super) children: BTreeMap<RunId, Parent>,
+    /// The failure handler of each run that has one.
+    pub(super) handlers: BTreeMap<RunId, JobId>,
     outputs: BTreeMap<ExecutionId, outputs::Output>,
     /// The execution that emitted each item, by the item's payload.
     producers: BTreeMap<Bytes, ExecutionId>,

@@ -217,7 +217,7 @@ fn create_job(
     let previous = change.task_key(&spec.node_group, &spec.task_id)?;
     let id = match definition.extension.suspended || plan.suspends == Some(true) {
         true => submit::create_suspended(change, spec, Requester::of(&command.request, &reason(command)))?,
-        false => submit::create_job(change, spec)?,
+        false => crate::lifecycle::start::create_job(change, spec)?,
     };
     if let Some(previous) = previous {
         run_summary::inherit_times(change, (id, spec.as_ref()), previous)?;

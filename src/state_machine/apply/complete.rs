@@ -15,7 +15,7 @@ use crate::lifecycle::gates::breakers;
 use crate::lifecycle::requeue::end_attempt;
 use crate::lifecycle::start::overlap;
 use crate::lifecycle::workflow::{output, replacement};
-use crate::lifecycle::{revision, suspension};
+use crate::lifecycle::{failure_handlers, revision, suspension};
 use crate::schema::command::{Complete, Completion};
 use crate::schema::reply::{CompleteReply, Reply};
 use crate::schema::row::{
@@ -87,7 +87,8 @@ fn run_end(final_state: FinalState, completion: &Completion) -> RunEnd {
     let (result, error) = (outcome.result.clone(), outcome.error.clone());
     let error_origin = completion.extension.error_origin.clone();
     let is_dismissed = completion.extension.dismissed && outcome.action == Action::ExecuteFailed;
-    RunEnd { final_state, result, error, error_origin, runner_action: Some(outcome.action), is_dismissed }
+    let runner_action = Some(outcome.action);
+    RunEnd { result, error_origin, runner_action, is_dismissed, ..RunEnd::without_result(final_state, error) }
 }
 
 fn retry_or_end(
@@ -203,6 +204,7 @@ fn handle_duplicate_or_stale(
     {
         // A run that an operator has already retried or dismissed stays as it is.
         dismiss_run(change, result.run, Requester { by: None, reason: LATE_SUCCESS.to_owned() })?;
+        failure_handlers::on_late_success(change, result.run)?;
     }
     Ok(CompleteReply::Stale)
 }

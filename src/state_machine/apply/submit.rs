@@ -164,7 +164,7 @@ fn accept(
             Requester::of(&RequestKey::None, "it was suspended when it was pruned"),
         )?
     } else {
-        create_job(change, spec)?
+        start::create_job(change, spec)?
     };
     if let Some(previous) = previous {
         run_summary::inherit_times(change, (id, spec), previous)?;
@@ -187,16 +187,6 @@ fn restores_suspended_schedule(change: &Change<'_>, spec: &JobSpec) -> Result<bo
     let (group, task) = (&spec.node_group, &spec.task_id);
     let Some(member) = change.set_member(group, task)? else { return Ok(false) };
     Ok(member.extension.pruned_while_suspended && change.task_key(group, task)? == Some(member.job))
-}
-
-/// Creates a job and starts its schedule. No active job may hold its task key, unless it yields the key.
-pub(super) fn create_job(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<JobId, BaseError> {
-    let (job, now) = (JobId(change.new_id()), change.now());
-    change.put_new_job(job, start::first_revision(now, Arc::clone(spec)));
-    change.put_task_key(spec, job)?;
-    change.count(&spec.node_group, |group| group.submitted += 1)?;
-    start::start_schedule(change, job, spec, start::StartingPoint::new_job())?;
-    Ok(job)
 }
 
 /// Creates a job that is suspended from the start, so that not even its first occurrence becomes due.

@@ -6,11 +6,12 @@
 use raftsman_domain::ExecutionId;
 
 use crate::apply::common::idempotency;
+use crate::lifecycle::end::{self, Initiator, RunEnd};
 use crate::lifecycle::workflow::control;
 use crate::schema::command::Terminate;
 use crate::schema::effect::Effect;
 use crate::schema::reply::{Rejection, Reply};
-use crate::schema::row::{ActiveRun, LoggedOperation, Requester, StopReason, StoredReply};
+use crate::schema::row::{ActiveRun, FinalState, LoggedOperation, Requester, StopReason, StoredReply};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -37,7 +38,11 @@ pub(super) fn apply(change: &mut Change<'_>, terminate: &Terminate) -> Result<Re
             {
                 let why = Requester::of(&terminate.request, &terminate.reason);
                 change.log_operation(run, LoggedOperation::Cancelled, why)?;
-                crate::lifecycle::stop::cancel_run(change, run, &live)?;
+                // Withdrawing a run that never started is a cancel.
+                let initiator = if live.executions > 0 { Initiator::Termination } else { Initiator::Other };
+                let run_end =
+                    RunEnd { initiator, ..RunEnd::without_result(FinalState::Cancelled, "cancelled") };
+                end::end_run(change, run, ActiveRun::clone(&live), run_end)?;
                 return Ok(StoredReply::Terminating(ExecutionId::from_u64(0)));
             }
             (None, None) => return Ok(StoredReply::Rejected(Rejection::NotExecuting(run))),

@@ -67,6 +67,9 @@ pub(super) fn apply(
     if Rule::SecretKindsHidePayloads.applies_at(change.feature_level()) {
         extension.secret_kinds.extend(online.extension.secret_kinds.iter().map(|kind| (kind.clone(), None)));
     }
+    if Rule::FailuresHaveHandlers.applies_at(change.feature_level()) {
+        extension.handler_kinds.extend(online.extension.handler_kinds.iter().cloned());
+    }
     let row = TrackerRow { session, incarnation, state, since, capacity, kinds, drained, slots, extension };
     if same.is_some_and(|same| same.capacity != row.capacity) {
         change.effect(Effect::SlotsChanged(session));

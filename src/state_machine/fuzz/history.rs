@@ -510,8 +510,8 @@ fn online_extension(byte: u8) -> OnlineExtension {
         fixed_identity: has(64),
         continues_at_most_once: has(128),
     };
-    let secret_kinds = has(16).then(|| Kind::new("k1").expect("the kind is valid")).into_iter().collect();
-    OnlineExtension { process: u64::from(byte % 3), traits, secret_kinds }
+    let kinds = |bit| has(bit).then(|| Kind::new("k1").expect("the kind is valid")).into_iter().collect();
+    OnlineExtension { process: u64::from(byte % 3), traits, secret_kinds: kinds(16), handler_kinds: kinds(8) }
 }
 
 fn group(source: &mut Source<'_>) -> NodeGroup {

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raftsman_domain::{Identity, Kind, Labels, Millis, NodeGroup, RunId, Timestamp};
+use raftsman_domain::{Identity, Millis, NodeGroup, RunId, Timestamp};
 
-use super::trackers::{Member, TrackerIndex};
+use super::trackers::{Member, Requirement, TrackerIndex};
 use crate::schema::row::{ActiveRun, ActiveState};
 
 /// How long a pinned run waits for a TaskTracker that cannot execute it. That is enough for a restart.
@@ -19,8 +19,7 @@ pub(super) struct PinIndex {
 
 #[derive(Debug, PartialEq, Eq)]
 struct PinnedRun {
-    kind: Kind,
-    labels: Labels,
+    required: Requirement,
     ready_since: Timestamp,
     deadline: Option<Timestamp>,
 }
@@ -40,8 +39,7 @@ impl PinIndex {
             return;
         };
         let Some(pin) = &route.pin else { return };
-        let (kind, labels) = (live.kind.clone(), route.labels.clone());
-        let mut pinned = PinnedRun { kind, labels, ready_since: *since, deadline: None };
+        let mut pinned = PinnedRun { required: Requirement::of(live), ready_since: *since, deadline: None };
         pinned.deadline = pinned.deadline_with(trackers.get(&live.node_group, pin));
         self.deadlines.extend(pinned.deadline.map(|deadline| (deadline, run)));
         self.runs.entry((live.node_group.clone(), pin.clone())).or_default().insert(run, pinned);
@@ -81,8 +79,7 @@ impl PinnedRun {
         };
         let offline = (!row.is_online()).then_some(row.since);
         let drained = row.drained.as_ref().map(|drained| drained.hold.since);
-        let unsuitable =
-            (!member.matches(&self.kind, &self.labels)).then_some(row.since.max(self.ready_since));
+        let unsuitable = (!member.meets(&self.required)).then_some(row.since.max(self.ready_since));
         [offline, drained, unsuitable].into_iter().flatten().min().map(|since| since + PIN_GRACE)
     }
 }

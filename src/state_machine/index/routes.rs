@@ -10,7 +10,7 @@ use raftsman_domain::{Identity, Kind, Labels, NodeGroup, Route, SessionId};
 use super::active::Indexes;
 use super::ready::ReadyRank;
 use super::ready_classes::ReadyClass;
-use super::trackers::{Audience, Bucket, Member, owner_among};
+use super::trackers::{Audience, Bucket, Member, Requirement, owner_among};
 use crate::schema::command::RunClass;
 use crate::schema::row::ActiveRun;
 
@@ -21,8 +21,8 @@ pub struct Demand {
     pub sessions: Vec<SessionId>,
 }
 
-/// The kind that a TaskTracker must accept and the labels that it must offer.
-type Requirement = (Kind, Labels);
+/// The route of a failure handler that has no labels.
+static UNRESTRICTED: Route = Route { labels: Labels::new(), sticky_key: None, pin: None };
 
 /// The ready runs of one node group that have a route.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -45,16 +45,20 @@ impl Indexes {
         self.trackers.get(group, identity)?.labels.as_deref()
     }
 
-    /// Whether the run's labels, pin and sticky key allow this session. Its kinds and slots are not considered.
+    /// Whether the run's labels, pin and sticky key allow this session, and it names the kind of a failure handler. Its other
+    /// kinds and its slots are not considered.
     pub fn may_execute(&self, session: SessionId, run: &ActiveRun) -> bool {
-        let Some(route) = run.extension.route.as_deref() else { return true };
+        let Some(route) = run.route() else { return true };
         let Some((group, identity)) = self.session(session) else { return false };
         let is_chosen = match (&route.pin, &route.sticky_key) {
             (Some(pin), _) => pin == identity,
             (None, Some(_)) => self.sticky_owner(run) == Some(identity),
             (None, None) => true,
         };
-        is_chosen && self.trackers.get(group, identity).is_some_and(|member| member.offers(&route.labels))
+        let is_suitable = |member: &Member| {
+            member.offers(&route.labels) && (!run.extension.is_handler || member.names(&run.kind))
+        };
+        is_chosen && self.trackers.get(group, identity).is_some_and(is_suitable)
     }
 
     /// The TaskTracker that owns the run's sticky key. It is `None` if the run has no such key or is pinned, or if no
@@ -62,17 +66,17 @@ impl Indexes {
     pub fn sticky_owner(&self, run: &ActiveRun) -> Option<&Identity> {
         let route = run.extension.route.as_deref().filter(|route| route.pin.is_none())?;
         let bucket = Bucket::of(route.sticky_key.as_deref()?);
-        self.bucket_owner(&run.node_group, (&run.kind, &route.labels), bucket)
+        self.bucket_owner(&run.node_group, &Requirement::of(run), bucket)
     }
 
     pub(super) fn bucket_owner(
         &self,
         group: &NodeGroup,
-        (kind, labels): (&Kind, &Labels),
+        required: &Requirement,
         bucket: Bucket,
     ) -> Option<&Identity> {
         let available = self.trackers.available(group).into_iter();
-        let matching = available.filter(|(_, member)| member.matches(kind, labels));
+        let matching = available.filter(|(_, member)| member.meets(required));
         matching.max_by_key(|(_, member)| member.weight(bucket)).map(|(identity, _)| identity)
     }
 
@@ -128,14 +132,14 @@ impl Indexes {
                 continue;
             };
             asked.push((session, member));
-            for ((kind, labels), queue) in routes.pinned.get(identity).into_iter().flatten() {
-                if member.matches(kind, labels) {
+            for (required, queue) in routes.pinned.get(identity).into_iter().flatten() {
+                if member.meets(required) {
                     visit(queue, &[session]);
                 }
             }
         }
-        for ((kind, labels), queue) in &routes.labelled {
-            let matching = asked.iter().filter(|(_, member)| member.matches(kind, labels));
+        for (required, queue) in &routes.labelled {
+            let matching = asked.iter().filter(|(_, member)| member.meets(required));
             let takers: Vec<SessionId> = matching.map(|(session, _)| *session).collect();
             if !takers.is_empty() {
                 visit(queue, &takers);
@@ -146,14 +150,14 @@ impl Indexes {
         }
         let available = self.trackers.available(group);
         let asked_sessions: BTreeSet<SessionId> = sessions.iter().copied().collect();
-        for ((kind, labels), buckets) in &routes.sticky {
-            if !asked.iter().any(|(_, member)| member.matches(kind, labels)) {
+        for (required, buckets) in &routes.sticky {
+            if !asked.iter().any(|(_, member)| member.meets(required)) {
                 continue;
             }
             let (takers, others): (Vec<&Member>, Vec<&Member>) = available
                 .iter()
                 .map(|(_, member)| *member)
-                .filter(|member| member.matches(kind, labels))
+                .filter(|member| member.meets(required))
                 .partition(|member| {
                     member.session().is_some_and(|session| asked_sessions.contains(&session))
                 });
@@ -189,7 +193,7 @@ impl RoutedRuns {
 
     /// Changes the set in which a run belongs, and leaves no empty queue behind.
     fn edit(&mut self, live: &ActiveRun, route: &Route, change: impl FnOnce(&mut BTreeSet<ReadyRank>)) {
-        let requirement = (live.kind.clone(), route.labels.clone());
+        let requirement = Requirement::of(live);
         let edit_queue = |queue: &mut Queue| {
             change(if live.is_suspected_poison() { &mut queue.suspects } else { &mut queue.ordinary });
         };
@@ -221,7 +225,13 @@ impl Queue {
 impl ActiveRun {
     /// The route by which the run is dispatched. A workflow only passes its route on to its children.
     pub(super) fn dispatch_route(&self) -> Option<&Route> {
-        self.extension.route.as_deref().filter(|_| !self.extension.is_workflow)
+        self.route().filter(|_| !self.extension.is_workflow)
+    }
+
+    /// A failure handler always has a route, because not every TaskTracker that accepts its kind may take it.
+    fn route(&self) -> Option<&Route> {
+        let fields = self.extension.allocated()?;
+        fields.route.as_deref().or(fields.is_handler.then_some(&UNRESTRICTED))
     }
 }
 

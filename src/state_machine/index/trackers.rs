@@ -8,7 +8,7 @@ use std::sync::Arc;
 use raftsman_domain::{Identity, Kind, Labels, NodeGroup, SessionId};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::schema::row::TrackerRow;
+use crate::schema::row::{ActiveRun, TrackerRow};
 
 /// The number of buckets. It bounds the queues that a dispatch examines, however many keys there are.
 const BUCKETS: u64 = 1024;
@@ -20,6 +20,22 @@ pub(super) struct Bucket(u64);
 impl Bucket {
     pub(super) fn of(key: &str) -> Bucket {
         Bucket(xxh3_64(key.as_bytes()) % BUCKETS)
+    }
+}
+
+/// What a run requires of a TaskTracker.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Requirement {
+    kind: Kind,
+    labels: Labels,
+    /// A TaskTracker that accepts all kinds would take a failure handler for the work that has failed.
+    must_name_kind: bool,
+}
+
+impl Requirement {
+    pub(super) fn of(live: &ActiveRun) -> Requirement {
+        let labels = live.dispatch_route().map(|route| route.labels.clone()).unwrap_or_default();
+        Requirement { kind: live.kind.clone(), labels, must_name_kind: live.extension.is_handler }
     }
 }
 
@@ -113,8 +129,13 @@ impl Member {
         self.row.as_ref().is_some_and(|row| row.is_online() && !row.is_draining())
     }
 
-    pub(super) fn matches(&self, kind: &Kind, required: &Labels) -> bool {
-        self.accepts(kind) && self.offers(required)
+    pub(super) fn meets(&self, required: &Requirement) -> bool {
+        let Requirement { kind, labels, must_name_kind } = required;
+        self.accepts(kind) && self.offers(labels) && (!must_name_kind || self.names(kind))
+    }
+
+    pub(super) fn names(&self, kind: &Kind) -> bool {
+        self.row.as_ref().is_some_and(|row| row.names(kind))
     }
 
     pub(super) fn accepts(&self, kind: &Kind) -> bool {

@@ -10,7 +10,10 @@ use super::checkpoints::{at_most_once, inheritance, signal_reports, waits};
 use super::job_alarms::Intent;
 use super::revision::applied_work;
 use super::start::{overlap, resubmission};
-use super::{dead_queue, feedback, gates, history_size, job_alarms, manual_retry, revision, start, workflow};
+use super::{
+    dead_queue, failure_handlers, feedback, gates, history_size, job_alarms, manual_retry, revision, start,
+    workflow,
+};
 use crate::lifecycle::workflow::failed_children;
 use crate::schema::effect::Effect;
 use crate::schema::extension::{ActiveRunExtension, HistoryExtension};
@@ -34,6 +37,16 @@ pub(crate) struct RunEnd {
     pub(crate) runner_action: Option<Action>,
     /// Whether the execution's result has dismissed its failure.
     pub(crate) is_dismissed: bool,
+    pub(crate) initiator: Initiator,
+}
+
+/// What has ended a run, in the cases in which neither the run nor its final state shows that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Initiator {
+    Other,
+    /// The termination of a run that waits between two executions.
+    Termination,
+    Restore,
 }
 
 impl RunEnd {
@@ -46,6 +59,7 @@ impl RunEnd {
             error_origin: None,
             runner_action: None,
             is_dismissed: false,
+            initiator: Initiator::Other,
         }
     }
 }
@@ -96,7 +110,7 @@ pub(crate) fn end_run(
         retries: live.retries,
         reclaims: live.reclaims,
         executions: live.executions,
-        attempts: live.attempts,
+        attempts: std::mem::take(&mut live.attempts),
         result: end.result,
         error: end.error,
         extension: live
@@ -125,6 +139,7 @@ pub(crate) fn end_run(
     if let Some(number) = live.extension.resolves {
         manual_retry::inherit_failure(change, RunId { number, ..run }, &mut history)?;
     }
+    failure_handlers::on_run_ended(change, (run, &live), &mut history, (end.runner_action, end.initiator))?;
     if let Some(client_group) = &live.feedback_to {
         feedback::write(change, client_group, run, &history)?;
     }

@@ -49,5 +49,6 @@ fn spec_bytes(spec: &JobSpec) -> usize {
     let params = spec.params.iter().chain(spec.secret_params.reveal());
     let params: usize = params.map(|(name, value)| name.len() + value.len()).sum();
     let steps = spec.extension.workflow.as_ref().map_or(0, |workflow| workflow.bytes());
-    ROW_BYTES + spec.payload.len() + params + steps
+    let failure = spec.extension.failure.as_ref().map_or(0, |failure| failure.error.len());
+    ROW_BYTES + spec.payload.len() + params + steps + failure
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, RunId, Timestamp};
 
-use super::{dead_queue, gates, manual_run, start};
+use super::{dead_queue, failure_handlers, gates, manual_run, start};
 use crate::schema::effect::Effect;
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::key::Key;
@@ -40,6 +40,7 @@ pub(crate) fn create(
         resumption,
         gate: gate.clone(),
         secret_input: original.extension.secret_input && planned.is_some(),
+        earlier_handlers: failure_handlers::inherited_by_retry(change, &original)?,
         ..ActiveRunExtension::default()
     };
     let created = manual_run::create(change, run.job, job, extension)?;

@@ -65,7 +65,16 @@ pub(crate) fn create(
     if is_queued {
         new_run.state = ActiveState::QUEUED;
     }
-    let ActiveRunExtension { planned, resolves, overrides, resumption, gate, secret_input, .. } = extension;
+    let ActiveRunExtension {
+        planned,
+        resolves,
+        overrides,
+        resumption,
+        gate,
+        secret_input,
+        earlier_handlers,
+        ..
+    } = extension;
     let secret_input =
         (secret_input || job.spec.extension.secret_payload) && (overrides.is_some() || resumption.is_some());
     let is_workflow = new_run.extension.is_workflow || resumption.is_some();
@@ -80,6 +89,7 @@ pub(crate) fn create(
         is_workflow,
         gate,
         secret_input,
+        earlier_handlers,
         ..fresh
     }
     .into();

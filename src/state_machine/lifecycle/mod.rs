@@ -8,6 +8,7 @@ pub(super) mod checkpoints;
 pub(super) mod dead_queue;
 pub(super) mod due;
 pub(super) mod end;
+pub(super) mod failure_handlers;
 pub(super) mod feedback;
 pub(super) mod fixed_delay;
 pub(super) mod gates;

@@ -33,7 +33,8 @@ pub(crate) fn reclaim(change: &mut Change<'_>, run: RunId, reason: ReclaimReason
     if reason == ReclaimReason::TimedOut {
         breakers::on_failure(change, (run, &live), TIMEOUT_IGNORED)?;
     }
-    let reclaims_max = change.limits().reclaims_max;
+    let own_max = change.job(run.job)?.and_then(|job| job.spec.extension.reclaims_max);
+    let reclaims_max = change.limits().reclaims_max.min(own_max.unwrap_or(u32::MAX));
     let dead = live.recent_reclaims() > reclaims_max;
     match live.stop {
         Some(StopReason::Cancel) => {

@@ -133,6 +133,7 @@ pub(crate) fn adopt(change: &Change<'_>, live: &mut ActiveRun, spec: &JobSpec, r
         live.kind = spec.kind.clone();
     }
     live.extension.route.clone_from(&spec.extension.route);
+    live.extension.is_handler = spec.extension.failure.is_some();
     super::routing::follow_request(change, live, spec);
     super::gates::breakers::follow_retries(change, live, spec);
     live.priority = spec.priority;

@@ -40,6 +40,16 @@ impl StartingPoint {
     }
 }
 
+/// Creates a job and starts its schedule. No active job may hold its task key, unless it yields the key.
+pub(crate) fn create_job(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<JobId, BaseError> {
+    let (job, now) = (JobId(change.new_id()), change.now());
+    change.put_new_job(job, first_revision(now, Arc::clone(spec)));
+    change.put_task_key(spec, job)?;
+    change.count(&spec.node_group, |group| group.submitted += 1)?;
+    start_schedule(change, job, spec, StartingPoint::new_job())?;
+    Ok(job)
+}
+
 /// Returns the row of a job that is created at `now`.
 pub(crate) fn first_revision(now: Timestamp, spec: Arc<JobSpec>) -> JobRow {
     JobRow {
@@ -218,6 +228,7 @@ pub(crate) fn new_run(
                     is_workflow,
                     route,
                     gate: gates::of_spec(spec),
+                    is_handler: fields.failure.is_some(),
                     ..ActiveRunExtension::default()
                 }
                 .into()

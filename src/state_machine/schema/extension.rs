@@ -92,6 +92,10 @@ extension! {
         [tag 125, level 19] secret_input: bool = false,
         /// For the child that runs one time of a backfill: the periodic job.
         [tag 210, level 20] backfill_of: Option<raftsman_domain::JobId> = None,
+        /// Whether the run is a failure handler, which goes only to a TaskTracker that names its kind.
+        [tag 220, level 20] is_handler: bool = false,
+        /// For a manual retry: the failure handlers of the runs that it retries, which its success cancels.
+        [tag 221, level 20] earlier_handlers: Vec<raftsman_domain::JobId> = Vec::new(),
     }
 }
 
@@ -198,6 +202,10 @@ extension! {
         [tag 125, level 19] secret_input: bool = false,
         /// The steps that a retry has started again. The tree has only the retry's progress.
         [tag 210, level 20] replaced_steps: Option<Arc<Vec<super::workflow::ReplacedStep>>> = None,
+        /// The failure handler that the end of the run has created.
+        [tag 220, level 20] handler: Option<raftsman_domain::JobId> = None,
+        /// See [`ActiveRunExtension::earlier_handlers`].
+        [tag 221, level 20] earlier_handlers: Vec<raftsman_domain::JobId> = Vec::new(),
     }
 }
 
@@ -252,6 +260,8 @@ extension! {
         [tag 190, level 20] traits: TrackerTraits = TrackerTraits::NONE,
         /// The kinds whose payloads it declares secret. A TaskTracker that keeps its session keeps those that it has declared.
         [tag 200, level 20] secret_kinds: BTreeSet<Kind> = BTreeSet::new(),
+        /// The kinds of the failure handlers that it accepts. A TaskTracker that keeps its session keeps those that it has declared.
+        [tag 220, level 20] handler_kinds: BTreeSet<Kind> = BTreeSet::new(),
     }
 }
 
@@ -270,6 +280,8 @@ extension! {
         [tag 191, level 20] lost_executions: Vec<(ExecutionId, RunId)> = Vec::new(),
         /// The secret kinds of this identity. One that only an earlier process has declared has the time at which that one ended.
         [tag 200, level 20] secret_kinds: BTreeMap<Kind, Option<Timestamp>> = BTreeMap::new(),
+        /// The kinds of the failure handlers that it accepts although it accepts all kinds.
+        [tag 220, level 20] handler_kinds: BTreeSet<Kind> = BTreeSet::new(),
     }
 }
 

@@ -177,6 +177,8 @@ pub enum Rule {
     OpenFailuresAreProtected,
     /// The history of a run keeps the outcomes of the steps that its retry starts again.
     RetriedRunsKeepTheirSteps,
+    /// The end of a failed run creates the failure handler that its job names.
+    FailuresHaveHandlers,
 }
 
 impl Rule {

@@ -466,7 +466,7 @@ impl Limits {
     /// Returns one error for each limit that would break a guarantee.
     pub fn check(&self) -> Result<(), Vec<FieldError>> {
         let mut errors = Vec::new();
-        if self.reclaims_max > 1000 {
+        if self.reclaims_max > raftsman_domain::limits::RECLAIMS_MAX {
             errors.push(FieldError::new("reclaims_max", format!("is {}; at most 1000", self.reclaims_max)));
         }
         if self.biz_log_bytes_max > 1 << 20 {

@@ -903,6 +903,11 @@ impl TrackerRow {
         is_offered && !self.extension.traits.excludes(kind)
     }
 
+    /// Whether the TaskTracker names the kind, as a failure handler requires.
+    pub fn names(&self, kind: &Kind) -> bool {
+        self.kinds.contains(kind) || self.extension.handler_kinds.contains(kind)
+    }
+
     /// Whether the TaskTracker was lost without leaving, and will return under its identity. A drain writes it off.
     pub fn is_expected_back(&self) -> bool {
         self.state == TrackerState::Offline(OfflineReason::Silent)

@@ -38,6 +38,8 @@ pub struct Tables {
     /// No retention record of the job log precedes this position. Scans start here, after the tombstones of purged records.
     pub(crate) log_ages_from: Mutex<Position>,
     pub(crate) indexes: Indexes,
+    /// Set during each step of a restore, whose ends of runs create no failure handlers.
+    pub(crate) is_restoring: bool,
     schedule_signs: ScheduleSigns,
     pub(super) deferrable_jobs: DeferrableJobs,
     secondary_index: Arc<SecondaryIndex>,
@@ -63,6 +65,7 @@ impl Tables {
             retained_runs,
             log_ages_from: Mutex::new(Position::MIN),
             indexes,
+            is_restoring: false,
             schedule_signs: ScheduleSigns::default(),
             deferrable_jobs: DeferrableJobs::default(),
             secondary_index,

@@ -9,6 +9,7 @@ mod calendars;
 mod combinations;
 mod counters;
 mod determinism;
+mod failure_handlers;
 mod filtered_listing;
 mod formats;
 mod gates;

@@ -7,6 +7,7 @@
 
 mod drain;
 mod executions;
+mod failure_handlers;
 mod feedback;
 mod job_sets;
 mod jobs;
@@ -174,6 +175,7 @@ pub(super) struct Run {
     /// The line of the origin of the error that ended the run.
     pub(super) origin_line: Option<u32>,
     pub(super) retry: manual_retries::RetryState,
+    failure: failure_handlers::HandlerState,
     overrides: Option<Arc<RunOverrides>>,
     /// The task key that a submit has taken from the job of this cancelled run.
     yielded_key: Option<(NodeGroup, TaskId)>,

@@ -6,6 +6,7 @@
 //! `RAFTSMAN_RECORD=file` saves the log of the last seed for `released`.
 
 mod commands;
+mod failure_handlers;
 mod feedback;
 mod history_size;
 mod job_sets;
@@ -162,6 +163,7 @@ enum Mix {
     Resubmissions,
     Pauses,
     Outboxes,
+    FailureHandlers,
 }
 
 /// Runs the seeds, and checks that the required rare cases were reached.
@@ -286,7 +288,9 @@ impl Simulation {
         self.level =
             if self.memory.log.len() < STEPS / 2 { self.setup.level } else { self.setup.final_level };
         let is_retry = self.setup.mix >= Mix::Retries && self.level >= EXTENSIONS && self.rng.one_in(3);
-        let mut commands = if self.setup.mix >= Mix::Outboxes && self.rng.one_in(4) {
+        let mut commands = if self.setup.mix >= Mix::FailureHandlers && self.rng.one_in(8) {
+            self.successful_retry()
+        } else if self.setup.mix == Mix::Outboxes && self.rng.one_in(4) {
             self.outbox_commands()
         } else if self.setup.mix >= Mix::Pauses && self.rng.one_in(5) {
             self.pause_commands()

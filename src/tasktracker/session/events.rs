@@ -24,6 +24,7 @@ pub(crate) struct TaskTrackerInfo {
     pub(crate) kinds: Vec<String>,
     pub(crate) traits: TrackerTraits,
     pub(crate) secret_kinds: Vec<String>,
+    pub(crate) failure_handler_kinds: Vec<String>,
     pub(crate) labels: Labels,
     pub(crate) host: String,
     pub(crate) pid: u32,

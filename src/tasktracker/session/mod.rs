@@ -338,6 +338,7 @@ impl Session {
             fixed_identity: self.info.traits.fixed_identity,
             continues_at_most_once: self.info.traits.continues_at_most_once,
             secret_kinds: self.info.secret_kinds.clone(),
+            failure_handler_kinds: self.info.failure_handler_kinds.clone(),
         })));
     }
 

@@ -25,6 +25,7 @@ impl Scenario {
     fn with_unacknowledged(capacity: u32, unacknowledged: &[u64]) -> Scenario {
         let info = TaskTrackerInfo {
             secret_kinds: Vec::new(),
+            failure_handler_kinds: Vec::new(),
             node_group: "trade".into(),
             identity: "w1".into(),
             start_number: 7,

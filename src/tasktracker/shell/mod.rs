@@ -201,6 +201,12 @@ impl ShellRunner {
     async fn run(&self, context: JobContext, payload: Bytes) -> JobResult<Bytes> {
         let script = match &self.script {
             Script::Command(command) => command.as_bytes(),
+            Script::Payload(_) if context.failure().is_some() => {
+                return Err(JobError::fail(
+                    "this job is a failure handler, whose payload is that of the failed job and must not run as a script; \
+                     handle its kind with --command instead of --script-from-payload",
+                ));
+            }
             Script::Payload(_) => &payload[..],
         };
         let mut environment = environment(&context);
@@ -345,6 +351,26 @@ mod tests {
             outcome.error
         };
         (outcome.action, output)
+    }
+
+    #[tokio::test]
+    async fn failure_handler_sees_the_failure_and_never_runs_its_payload() {
+        use raftsman_protocol::pb;
+        let handle = async |runner: ShellRunner| {
+            let (mut context, _, _) = context();
+            std::sync::Arc::make_mut(&mut context.push).failure = Some(pb::RunFailure {
+                task_id: "upload-17".into(),
+                cause: pb::RunFailureCause::WorkerLost.into(),
+                error: "reclaimed more than 1 times".into(),
+                ..pb::RunFailure::default()
+            });
+            outcome(runner.run(context, "echo again".into()).await)
+        };
+        let command = "echo $RAFTSMAN_FAILURE_TASK_ID $RAFTSMAN_FAILURE_CAUSE $RAFTSMAN_FAILURE_OUTCOME_UNKNOWN \
+                       $RAFTSMAN_FAILURE_ERROR; cat";
+        let output = handle(ShellRunner::command(command)).await.result;
+        assert_eq!(output, "upload-17 WORKER_LOST false reclaimed more than 1 times\necho again");
+        assert_eq!(handle(ShellRunner::script_from_payload()).await.action, Action::ExecuteFailed);
     }
 
     #[tokio::test]

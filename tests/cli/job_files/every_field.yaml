@@ -34,6 +34,8 @@ jobs:
       finish_within: 4h
       report_on: success
     close_failures: on_success
+    failure_handler: report.failed
+    reclaims_max: 0
   - task_id: hourly
     payload_base64: /wAB
     repeat: {interval: 1h, count: 10, first_time: "2090-01-01T00:00:00.250Z"}

@@ -1,6 +1,7 @@
 //! Tests submitting, managing, listing and purging jobs.
 
 mod bulk_operations;
+mod failure_handlers;
 mod large_bulk_operations;
 mod lifecycle;
 mod lists;

@@ -69,6 +69,7 @@ impl SessionBridge {
             fixed_identity: poll.fixed_identity,
             continues_at_most_once: poll.continues_at_most_once,
             secret_kinds: poll.secret_kinds.clone(),
+            failure_handler_kinds: poll.failure_handler_kinds.clone(),
             ..pb::Hello::default()
         };
         let (send, requests) = mpsc::channel(QUEUED_MESSAGES_MAX);

@@ -304,8 +304,13 @@ pub(super) fn tracker_online(online: &TrackerOnline) -> Value {
     if online.extension.traits != TrackerTraits::NONE {
         json["traits"] = json!(online.extension.traits);
     }
-    if !online.extension.secret_kinds.is_empty() {
-        json["secret_kinds"] = online.extension.secret_kinds.iter().map(Kind::to_string).collect();
+    let fields = &online.extension;
+    for (name, kinds) in
+        [("secret_kinds", &fields.secret_kinds), ("failure_handler_kinds", &fields.handler_kinds)]
+    {
+        if !kinds.is_empty() {
+            json[name] = kinds.iter().map(Kind::to_string).collect();
+        }
     }
     json
 }

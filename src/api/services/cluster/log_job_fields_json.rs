@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use raftsman_domain::extension::FieldVisitor;
 use raftsman_domain::{
-    Actor, BackfillOrigin, CalendarName, CloseFailures, Debounce, FanOut, JobGate, JobPatch, JobSpec, Labels,
-    Millis, NotifyPolicy, Owner, Parent, ReportOn, Route, SpawnTarget, Tag, Timestamp, Workflow,
+    Actor, BackfillOrigin, CalendarName, CloseFailures, Debounce, FanOut, JobGate, JobPatch, JobSpec, Kind,
+    Labels, Millis, NotifyPolicy, Owner, Parent, ReportOn, Route, RunFailure, SpawnTarget, Tag, Timestamp,
+    Workflow,
 };
 use serde_json::{Map, Value, json};
 
@@ -75,7 +76,7 @@ macro_rules! export_formats {
 }
 
 export_formats! {
-    bool, i32, i64, u32, u64, String, CalendarName, CloseFailures, Labels, Owner, ReportOn, Vec<Tag> => |value| Some(json!(value));
+    bool, i32, i64, u32, u64, String, CalendarName, CloseFailures, Kind, Labels, Owner, ReportOn, Vec<Tag> => |value| Some(json!(value));
     Timestamp => |at| Some(json!(text(at)));
     NotifyPolicy => |policy| Some(log_job_set_json::notify_policy(*policy));
     Arc<Workflow> => |workflow| Some(log_workflow_json::workflow(workflow));
@@ -86,7 +87,7 @@ export_formats! {
     Debounce => |debounce| Some(log_gate_json::debounce(*debounce));
     BackfillOrigin => |origin| Some(json!({"job": text(origin.job), "missing_only": origin.missing_only}));
     // The JobTracker sets these fields, so they are not part of the submitted job.
-    Box<Actor>, Box<Parent> => |_| None;
+    Box<Actor>, Box<Parent>, Box<RunFailure> => |_| None;
 }
 
 #[cfg(test)]
@@ -105,7 +106,7 @@ mod tests {
             "labels": {}, "sticky_key": null, "may_spawn": [], "gate": null, "calendar": null, "shift": 0,
             "start": null, "end": null, "spread_ms": 2000, "finish_within_ms": null,
             "at_most_once": false, "fixed_delay": false, "count_runs": false, "counts_skipped": false, "report_on": null,
-            "secret_payload": false, "close_failures": "manually",
+            "secret_payload": false, "close_failures": "manually", "failure_handler": null, "reclaims_max": null,
         });
         assert_eq!(Value::Object(patch_fields(&JobPatch::restoring(&spec))), expected);
     }

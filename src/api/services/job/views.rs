@@ -189,6 +189,7 @@ fn ended_run(id: RunId, row: &HistoryRow) -> pb::Run {
         dismissed: row.extension.dismissed,
         parks: row.extension.parks,
         outcome_unknown: row.extension.outcome_unknown,
+        failure_handler_job_id: row.extension.handler.map(|job| job.to_string()).unwrap_or_default(),
         error_origin: row.extension.error_origin.as_deref().map(pb::ErrorOrigin::from),
         ..pb::Run::default()
     }
@@ -268,6 +269,7 @@ pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::Sto
         summary: None,
         problems: Vec::new(),
         parent: spec.extension.parent.as_deref().map(pb::Parent::from),
+        failure: spec.extension.failure.as_deref().map(pb::RunFailure::from),
         name: job_name(spec).to_owned(),
         input_preview: input_preview(spec, None),
     })

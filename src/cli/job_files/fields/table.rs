@@ -77,6 +77,8 @@ pub(in crate::job_files) const JOB: Section = Section { message: "Job", fields: 
     field("retry.exponential.max", "retries: 3, retry: {exponential: {initial: 1s, max: 10m}}"),
     field("retry.exponential.jitter_percent", "retries: 3, retry: {exponential: {initial: 1s, jitter_percent: 50}}"),
     field("at_most_once", "at_most_once: true"),
+    field("reclaims_max", "reclaims_max: 1"),
+    field("failure_handler", "failure_handler: report.failed"),
     field("notify.on_failure", "notify: {on_failure: false}"),
     field("notify.failures_in_a_row", "every: 5m, notify: {failures_in_a_row: 3}"),
     field("notify.on_recovery", "notify: {on_recovery: false}"),

@@ -60,6 +60,7 @@ impl LeaderState {
         let mut extension = OnlineExtension { process: hello.process, ..OnlineExtension::default() };
         if self.stores_traits() {
             (extension.traits, extension.secret_kinds) = (hello.traits, hello.secret_kinds.clone());
+            extension.handler_kinds = hello.handler_kinds.clone();
         }
         let online = TrackerOnline {
             node_group: hello.node_group.clone(),
@@ -377,11 +378,12 @@ impl LeaderState {
         let held: BTreeSet<ExecutionId> = hello.running.union(&hello.unacknowledged).copied().collect();
         send(&outbox, ToTracker::Welcome { session, term: self.term });
         let (mut traits, mut continuing) = (TrackerTraits::NONE, Vec::new());
-        let mut has_secret_kinds = true;
+        let mut has_declared_kinds = true;
         if let Some(row) = machine.tables().tracker_row(&hello.node_group, &hello.identity)? {
             traits = row.extension.traits;
-            has_secret_kinds =
-                hello.secret_kinds.iter().all(|kind| row.extension.secret_kinds.contains_key(kind));
+            has_declared_kinds =
+                hello.secret_kinds.iter().all(|kind| row.extension.secret_kinds.contains_key(kind))
+                    && hello.handler_kinds.is_subset(&row.extension.handler_kinds);
             for &(execution, run) in &row.extension.lost_executions {
                 if hello.running.contains(&execution) && machine.tables().may_continue(run, execution)? {
                     continuing.push((execution, run));
@@ -453,7 +455,7 @@ impl LeaderState {
             },
         );
         self.by_stream.insert(stream, session);
-        if hello.traits != traits || !has_secret_kinds {
+        if hello.traits != traits || !has_declared_kinds {
             self.ignored_traits.insert(session);
         }
         drop(machine);

@@ -175,6 +175,7 @@ impl Guard {
         }
         let Some(patch) = &update.patch else { return Ok(None) };
         let has_steps = job.uses_workflow_fields()
+            || patch.extension.failure_handler.is_some()
             || patch.extension.workflow.is_some()
             || patch.extension.may_spawn.is_some();
         // A patch that cannot be applied is rejected by the update itself.
@@ -208,8 +209,8 @@ impl Guard {
             .or_else(|| self.check_feedback_group(steps_feedback_group(job)?))
     }
 
-    /// Checks everything that the job's steps execute and that it may spawn. A step without a kind executes nothing,
-    /// but it still creates jobs in its node group.
+    /// Checks everything that the job's steps and failure handler execute and that it may spawn. A step without a kind
+    /// executes nothing, but it still creates jobs in its node group.
     fn check_steps(&self, job: &JobSpec) -> Option<Rejection> {
         let targets = job.step_targets();
         let rejection = targets

@@ -90,7 +90,7 @@ impl Indexes {
         let chosen = match &lane.target {
             Target::Any => None,
             Target::Pinned(identity) => Some(identity),
-            Target::Sticky(bucket) => match self.bucket_owner(group, (&lane.kind, &lane.labels), *bucket) {
+            Target::Sticky(bucket) => match self.bucket_owner(group, &lane.required, *bucket) {
                 Some(owner) => Some(owner),
                 None => return Vec::new(),
             },
@@ -99,8 +99,7 @@ impl Indexes {
             let Some((_, identity)) = self.session(*session) else { return false };
             let member = self.trackers.get(group, identity);
             chosen.is_none_or(|chosen| chosen == identity)
-                && member
-                    .is_some_and(|member| member.is_available() && member.matches(&lane.kind, &lane.labels))
+                && member.is_some_and(|member| member.is_available() && member.meets(&lane.required))
         };
         sessions.iter().copied().filter(may_take).collect()
     }

@@ -283,8 +283,8 @@ impl KeyState {
             candidates.push((candidate, lane));
         }
         let takers = |lane: &&'a Arc<Lane>| {
-            let Lane { is_workflow, is_suspect, kind, labels, target, .. } = &***lane;
-            (is_workflow, is_suspect, kind, labels, target, takes_shared_permit(lane))
+            let Lane { is_workflow, is_suspect, required, target, .. } = &***lane;
+            (is_workflow, is_suspect, required, target, takes_shared_permit(lane))
         };
         let probes = trip.probes(candidates, self.retryable_runs, takers);
         offered.extend(probes.into_iter().map(|(probe, lane)| (lane, probe.rank)));

@@ -1,8 +1,8 @@
 //! Lanes: the classes of ready runs that the same TaskTrackers may take and that pass a gate in the same way.
 
-use raftsman_domain::{GateHold, Identity, Kind, Labels};
+use raftsman_domain::{GateHold, Identity};
 
-use crate::index::trackers::Bucket;
+use crate::index::trackers::{Bucket, Requirement};
 use crate::schema::command::RunClass;
 use crate::schema::row::ActiveRun;
 
@@ -12,8 +12,7 @@ pub(super) struct Lane {
     pub(super) is_workflow: bool,
     pub(super) has_begun: bool,
     pub(super) is_suspect: bool,
-    pub(super) kind: Kind,
-    pub(super) labels: Labels,
+    pub(super) required: Requirement,
     pub(super) target: Target,
     /// Whether the runs have retries left, so that a breaker prefers them as probes.
     pub(super) can_retry: bool,
@@ -49,8 +48,7 @@ impl Lane {
             is_workflow: live.extension.is_workflow,
             has_begun: live.executions > 0,
             is_suspect: live.is_suspected_poison(),
-            kind: live.kind.clone(),
-            labels: route.map(|route| route.labels.clone()).unwrap_or_default(),
+            required: Requirement::of(live),
             target,
             can_retry: live.extension.can_retry,
         }

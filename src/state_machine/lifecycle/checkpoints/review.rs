@@ -4,7 +4,7 @@
 use raftsman_domain::{JobId, RunId};
 
 use super::store;
-use crate::lifecycle::end::{self, RunEnd};
+use crate::lifecycle::end::{self, Initiator, RunEnd};
 use crate::lifecycle::workflow::{advance, control};
 use crate::lifecycle::{stop, suspension};
 use crate::schema::row::{
@@ -82,7 +82,8 @@ pub(crate) fn finish_missed_run(change: &mut Change<'_>, run: RunId) -> Result<(
     } else {
         (FinalState::Dead, "it was under way when the snapshot was made from which its cluster was restored")
     };
-    end::end_run(change, run, ActiveRun::clone(&active), RunEnd::without_result(final_state, error))
+    let run_end = RunEnd { initiator: Initiator::Restore, ..RunEnd::without_result(final_state, error) };
+    end::end_run(change, run, ActiveRun::clone(&active), run_end)
 }
 
 /// Removes the pending waits of a run that a restore ends, so that a retry waits again instead of timing out at once.

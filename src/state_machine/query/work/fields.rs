@@ -120,6 +120,9 @@ table! {
     parent                    [  -      -       -     -  ]
     gate                      [  -      -       -     -  ]
     debounce                  [  -      -       -     -  ]
+    failure_handler           [  -      -       -     -  ]
+    failure                   [  -      -       -     -  ]
+    reclaims_max              [  -      -       -     -  ]
     at_most_once              [  -      -       -     -  ]
 }
 

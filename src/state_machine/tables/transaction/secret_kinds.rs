@@ -60,7 +60,10 @@ impl Change<'_> {
         if self.indexes().secret_kinds.is_empty() || spec.extension.secret_payload {
             return false;
         }
-        self.is_secret_kind(&spec.node_group, &spec.kind)
+        // A job and its failure handler have the same payload.
+        let failed_kind = spec.extension.failure.as_ref().map(|failure| &failure.kind);
+        let mut kinds = [&spec.kind].into_iter().chain(&spec.extension.failure_handler).chain(failed_kind);
+        kinds.any(|kind| self.is_secret_kind(&spec.node_group, kind))
             || self.has_secret_step(&spec.node_group, spec.extension.workflow.as_deref())
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raftsman_domain::{Action, ExecutionId, Millis, RunId, SessionId, Timestamp};
+use raftsman_domain::{Action, ExecutionId, Millis, RunFailureCause, RunId, SessionId, Timestamp};
 
 use super::{Model, Recurrence, Run, State, Tracker, forced_final_state};
 use crate::schema::command::{Completion, ReclaimReason, RunClass};
@@ -54,7 +54,8 @@ impl Model {
         let mut ready: Vec<(i32, Timestamp, RunId)> = Vec::new();
         for (job, it) in &self.jobs {
             for (number, run) in it.runs.iter().filter(|(_, run)| run.state == State::Ready) {
-                let must_be_named = self.level >= 18 && run.spec.kind.as_str() == "raftsman.http";
+                let must_be_named = self.level >= 18 && run.spec.kind.as_str() == "raftsman.http"
+                    || run.spec.extension.failure.is_some();
                 let accepts =
                     (tracker.kinds.is_empty() && !must_be_named) || tracker.kinds.contains(&run.spec.kind);
                 if accepts && run.group == group && may_start(run) {
@@ -118,6 +119,10 @@ impl Model {
         *self.counts(&group).executed.entry(action.as_str()).or_default() += 1;
         let run = self.run_mut(id).expect("the same lookup succeeded above");
         run.recorded.insert((result.execution, action));
+        let is_permanent = action == Action::ExecuteFailed;
+        run.failure.last_cause =
+            Some(if is_permanent { RunFailureCause::Failed } else { RunFailureCause::RetriesExhausted });
+        run.failure.was_last_attempt = is_permanent || run.retries >= run.spec.retry.retries_max;
         match action {
             Action::ExecuteSuccess => self.end(id, FinalState::Succeeded),
             Action::ExecuteFailed => self.end_as(id, FinalState::Failed, false),
@@ -172,6 +177,10 @@ impl Model {
         let Some(id) = self.run_of_execution(execution) else { return };
         let run = self.run_mut(id).expect("the same lookup succeeded above");
         run.executions -= u32::from(!began);
+        run.failure.was_last_attempt = false;
+        if began {
+            run.failure.last_cause = Some(RunFailureCause::WorkerLost);
+        }
         let group = run.group.clone();
         self.counts(&group).returned += u64::from(!began);
         let skips_unstarted = self.level >= COMPOSITION;
@@ -187,9 +196,16 @@ impl Model {
 
     pub(super) fn reclaim(&mut self, execution: ExecutionId, reason: ReclaimReason) {
         let Some(id) = self.run_of_execution(execution) else { return };
-        let limit = self.limits.reclaims_max;
+        let own_limit = self.jobs[&id.job].spec.extension.reclaims_max;
+        let limit = own_limit.unwrap_or(u32::MAX).min(self.limits.reclaims_max);
         let run = self.run_mut(id).expect("the same lookup succeeded above");
         run.reclaims += 1;
+        let cause = if reason == ReclaimReason::TimedOut {
+            RunFailureCause::TimedOut
+        } else {
+            RunFailureCause::WorkerLost
+        };
+        (run.failure.last_cause, run.failure.was_last_attempt) = (Some(cause), false);
         let is_over_limit = run.reclaims > limit;
         let dead = reason == ReclaimReason::TimedOut || is_over_limit;
         match forced_final_state(run).or(dead.then_some(FinalState::Dead)) {

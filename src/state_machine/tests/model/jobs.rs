@@ -239,6 +239,7 @@ impl Model {
             ignores_suspension: manual && job.suspended,
             recorded: BTreeSet::new(),
             retry: Default::default(),
+            failure: Default::default(),
             overrides: None,
             yielded_key: None,
             awaits_cancelled: false,
@@ -288,6 +289,7 @@ impl Model {
         if final_state == FinalState::Succeeded {
             self.close_earlier_failures(run);
         }
+        self.handle_end(run, final_state);
         self.create_feedback(run);
         self.end_waits_for(run);
         if final_state != FinalState::Cancelled && self.has_missed_applied_work(run) {

@@ -115,8 +115,11 @@ impl Model {
         let scope = (continues && has_work_left).then(|| original.retry.scope.unwrap_or(id));
         original.retry.retried_by = Some(new.number);
         let overrides = original.overrides.clone().filter(|_| planned.is_some());
+        let mut handlers = original.failure.handlers.clone();
+        handlers.retain(|handler| self.jobs.get(handler).is_some_and(super::Job::is_active));
         let run = self.run_mut(new).expect("the run was created above");
         run.overrides = overrides;
+        run.failure.handlers = handlers;
         run.retry = RetryState { planned, scope, resolves, ..RetryState::default() };
         if is_queued {
             run.state = QUEUED;

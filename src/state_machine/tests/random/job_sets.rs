@@ -135,6 +135,8 @@ impl Simulation {
         };
         let other = self.spec();
         let mut spec = self.rng.pick(&known).unwrap_or_else(|| other.clone());
+        // Only the state machine sets this.
+        spec.extension.failure = None;
         match self.rng.below(8) {
             0 => spec.priority = other.priority,
             1 => spec.schedule = other.schedule,
@@ -181,11 +183,16 @@ impl Simulation {
     }
 }
 
-/// Removes the texts that explain a refusal, which the model does not produce.
+/// Removes the texts that explain a refusal or a failure, which the model does not produce.
 pub(super) fn without_explanations(reply: &Reply) -> Reply {
     let mut reply = reply.clone();
     match &mut reply {
         Reply::Rejected(Rejection::InvalidOverrides(text)) => text.clear(),
+        Reply::Dispatched(dispatched) => {
+            for push in dispatched.pushes.iter_mut().filter(|push| push.spec.extension.failure.is_some()) {
+                Arc::make_mut(&mut push.spec).extension.failure.iter_mut().for_each(|it| it.error.clear());
+            }
+        }
         Reply::Applied(results) => {
             for result in results {
                 if let ApplyOutcome::Refused(ApplyRefusal::Invalid(text)) = &mut result.outcome {

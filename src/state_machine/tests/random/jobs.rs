@@ -52,6 +52,9 @@ impl Simulation {
         spec.on_conflict = rng.choose(&[OnConflict::Ignore, OnConflict::Replace, OnConflict::Reject]);
         spec.submit_node_group = rng.one_in(2).then(|| group(rng));
         spec.need_feedback = spec.submit_node_group.is_some() && !rng.one_in(4);
+        if self.setup.mix >= Mix::FailureHandlers {
+            super::failure_handlers::add_fields(rng, &mut spec);
+        }
         spec
     }
 
@@ -102,7 +105,11 @@ impl Simulation {
             ..JobPatch::default()
         };
         let invalid_timeout = rng.one_in(20).then_some(Some(Millis::ZERO));
-        let patch = JobPatch { run_timeout: invalid_timeout, ..patch };
+        let mut patch = JobPatch { run_timeout: invalid_timeout, ..patch };
+        if self.setup.mix >= Mix::FailureHandlers && rng.one_in(3) {
+            patch.extension.failure_handler = Some(other.extension.failure_handler.clone());
+            patch.extension.reclaims_max = Some(other.extension.reclaims_max);
+        }
         let expected_revision = match (current, rng.below(4)) {
             (Some((_, revision)), 0) => revision,
             (_, 1) => rng.below(4) as u32,

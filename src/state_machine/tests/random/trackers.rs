@@ -133,7 +133,10 @@ impl Simulation {
             (true, _) => Vec::new(),
             (false, _) => vec!["a", HTTP_KIND],
         };
-        let kinds = kinds.into_iter().map(|kind| Kind::new(kind).unwrap()).collect();
+        let mut kinds: Vec<Kind> = kinds.into_iter().map(|kind| Kind::new(kind).unwrap()).collect();
+        if self.setup.mix >= super::Mix::FailureHandlers && !kinds.is_empty() && rng.one_in(3) {
+            kinds.push(Kind::new(super::failure_handlers::HANDLER_KIND).unwrap());
+        }
         Command::TrackerOnline(TrackerOnline {
             node_group,
             identity,

@@ -49,7 +49,7 @@ const SHAPES: &[&str] = &[
     "steps: [{name: a, kind: k}, {name: b, kind: k, after: a, payload_from: a, delay: 1h, approval: true}]",
     "steps: [{name: a, kind: k, broadcast: true}, {name: b, kind: k, after: a, when: always}]",
     "!steps: [{name: a, kind: k, only_if: {param: x, equals: y}, optional: true, secrets: [], approval: true, approvers: [p#]}]",
-    "!!kind: k, at_most_once: true, secret_payload: true",
+    "!!kind: k, at_most_once: true, secret_payload: true, failure_handler: undo#, reclaims_max: #",
     "!!secret_payload: true, steps: [{name: a, signal: paid, run_timeout: #h}, {name: b, kind: k, payload: p, after: a, at_most_once: true}]",
 ];
 

@@ -8,7 +8,7 @@ use raftsman_domain::{
 };
 
 use super::coverage::TOKEN_CALLS;
-use super::definitions::{MARK, SECRET_NAME, SPAWN, group, plain_job, step, workflow};
+use super::definitions::{HANDLER, MARK, SECRET_NAME, SPAWN, group, plain_job, step, workflow};
 use super::world::{SIGNAL, World};
 use crate::query::backfills::{self, backfill_job};
 use crate::schema::checkpoint::Signal;
@@ -198,6 +198,11 @@ impl World {
             }
             "may_spawn" => {
                 (patch.extension.may_spawn, patch.params) = (Some(vec![forbidden]), Some(marked(SPAWN)))
+            }
+            _ if self.dice.seed % 3 == 2
+                && Rule::FailuresHaveHandlers.applies_at(self.fixture.machine.feature_level()) =>
+            {
+                patch.extension.failure_handler = Some(HANDLER.parse().ok());
             }
             _ => {}
         }

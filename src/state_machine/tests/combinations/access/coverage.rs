@@ -81,6 +81,7 @@ pub(super) fn describe(job: &JobSpec) -> String {
         // The token's calls vary these. The description links an old backfill to its job.
         may_spawn: _,
         parent: _,
+        failure_handler: _,
         description: _,
         // These give no access to other work.
         actor: _,
@@ -107,6 +108,8 @@ pub(super) fn describe(job: &JobSpec) -> String {
         secret_payload: _,
         secret_by_kind: _,
         close_failures: _,
+        reclaims_max: _,
+        failure: _,
     } = &**extension;
     format!("{schedule:?}, on demand: {on_demand}{}", describe_steps(workflow.as_deref(), "\n  "))
 }

@@ -23,6 +23,8 @@ pub(super) const NEEDS: &str = "needs";
 pub(super) const APPROVAL: &str = "approval";
 /// The param that makes a worker return a step for the job's first `may_spawn` entry.
 pub(super) const SPAWN: &str = "spawn";
+/// The kind of failure handlers, which only the token that is limited to kinds may not submit.
+pub(super) const HANDLER: &str = "handler";
 
 /// Every token may submit the kind `plain` in the node groups `own` and `side`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +45,11 @@ impl Token {
     }
 
     pub(super) fn may_submit(self, job: &JobSpec) -> bool {
-        if self == Token::ForGroups { job.node_group.as_str() != "prod" } else { job.kind.as_str() != "sh" }
+        match self {
+            Token::ForGroups => job.node_group.as_str() != "prod",
+            Token::ForKinds => job.kind.as_str() == "plain",
+            Token::WithoutScripts => job.kind.as_str() != "sh",
+        }
     }
 
     pub(super) fn forbidden_target(self) -> SpawnTarget {

@@ -102,6 +102,7 @@ fn no_detour_gives_more_rights() {
     }
     let missing: Vec<_> = coverage::states_to_reach().filter(|state| !reached.contains(state)).collect();
     assert!(!seeds.are_complete() || missing.is_empty(), "no case reached {missing:?}");
+    assert!(!seeds.are_complete() || reached.contains("failure handler ran"));
 }
 
 /// Shows that the cases can find each fault, and that the state machine keeps its old rules below the feature level.

@@ -75,7 +75,9 @@ impl World {
             passed_checks: 0,
             deployments: 0,
         };
-        world.sessions = ["own", "side", "prod"].map(|name| world.connect(name)).into();
+        world.sessions = ["own", "side", "prod"].map(|name| world.connect(name, None)).into();
+        let of_handlers = world.connect("own", Some(super::definitions::HANDLER));
+        world.sessions.push(of_handlers);
         world.run(apply(JobDefinition::new(first, Vec::new())));
         world.note_new_roots();
         world
@@ -207,6 +209,7 @@ impl World {
         ];
         self.faults.extend(faults.into_iter().filter_map(|(holds, fault)| holds.then_some(fault)));
         self.reached.insert(format!("{} ran", if is_chosen { "chosen input" } else { step }));
+        self.reached.extend(job.extension.failure.is_some().then(|| "failure handler ran".to_owned()));
         if action == Action::ExecuteSuccess {
             self.passed_checks += u32::from(job.params.contains_key(CHECK));
             // A step that returns steps has not finished yet, so a retry may repeat it.
@@ -278,13 +281,13 @@ impl World {
         }
     }
 
-    fn connect(&mut self, name: &str) -> SessionId {
+    fn connect(&mut self, name: &str, kind: Option<&str>) -> SessionId {
         let reply = self.run(Command::TrackerOnline(TrackerOnline {
             node_group: group(name),
-            identity: Identity::new(name).unwrap(),
+            identity: Identity::new(kind.unwrap_or(name)).unwrap(),
             incarnation: 1,
             capacity: SLOTS,
-            kinds: Vec::new(),
+            kinds: Vec::from_iter(kind.map(|kind| kind.parse().unwrap())),
             held_executions: Vec::new(),
             extension: Default::default(),
         }));

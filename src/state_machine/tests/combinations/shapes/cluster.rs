@@ -50,6 +50,8 @@ pub(super) struct View {
     pub(super) end: End,
     /// By kind and shard index.
     pub(super) feedback: BTreeMap<(Kind, Option<String>), Feedback>,
+    /// The number of failure handlers that the run and its descendants have created.
+    pub(super) handlers: usize,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -358,7 +360,14 @@ impl Cluster {
             executions.push(Execution { log: log.collect(), ..execution });
         }
         executions.sort_by(|a, b| (a.started, &a.kind, &a.params).cmp(&(b.started, &b.kind, &b.params)));
-        View { executions, end, feedback }
+        let is_handler =
+            |(_, row): &(Key, Row)| matches!(row, Row::Job(job) if job.spec.extension.failure.is_some());
+        View {
+            executions,
+            end,
+            feedback,
+            handlers: self.fixture.rows().into_iter().filter(is_handler).count(),
+        }
     }
 }
 

@@ -15,12 +15,12 @@ use super::{Dice, Reached, first_difference};
 use crate::Command;
 use crate::query::backfills::backfill_job;
 use crate::schema::checkpoint::CheckpointOperation;
-use crate::schema::level::CHECKPOINTS;
+use crate::schema::level::{CHECKPOINTS, V0_2_0};
 use crate::schema::row::FinalState;
 use crate::tests::helpers::{cancel, group, operation};
 use crate::tests::workflows::{step, workflow};
 
-pub(super) const SITUATIONS: [&str; 8] = [
+pub(super) const SITUATIONS: [&str; 9] = [
     "a retry",
     "a reclaim",
     "a timeout",
@@ -29,6 +29,7 @@ pub(super) const SITUATIONS: [&str; 8] = [
     "feedback",
     "returned steps",
     "a resumed run",
+    "a failure handler",
 ];
 
 #[derive(Debug)]
@@ -56,6 +57,10 @@ pub(super) fn check(seed: u64, level: u32, reached: &mut Reached) -> Result<(), 
         level >= CHECKPOINTS && case.job.retry.retries_max == 0 && dice.one_in(3);
     case.job.extension.secret_payload =
         level >= raftsman_domain::level::SECRET_PAYLOADS && seed.is_multiple_of(3);
+    if level >= V0_2_0 {
+        case.job.extension.failure_handler = seed.is_multiple_of(2).then(|| "failed".parse().unwrap());
+        case.job.extension.reclaims_max = seed.is_multiple_of(5).then_some(0);
+    }
     let calls = [
         CheckpointOperation::Result("value".into()),
         CheckpointOperation::Wait(dice.hours(3)),
@@ -109,6 +114,7 @@ fn note_situations(plain: &View, reached: &mut Reached) {
         !plain.feedback.is_empty(),
         plain.executions.iter().any(|execution| execution.kind.as_str() == "next"),
         plain.executions.iter().any(|execution| execution.has_checkpoints),
+        plain.handlers > 0,
     ];
     reached
         .extend(SITUATIONS.into_iter().zip(occurred).filter_map(|(name, occurred)| occurred.then_some(name)));
@@ -266,6 +272,8 @@ fn random_job(dice: &mut Dice) -> JobSpec {
         // `check` sets these, because they depend on the feature level.
         at_most_once: false,
         secret_payload: false,
+        failure_handler: None,
+        reclaims_max: None,
         // `Case::start` and the cluster set these.
         workflow: None,
         sharding: None,
@@ -275,6 +283,7 @@ fn random_job(dice: &mut Dice) -> JobSpec {
         backfill: None,
         keeps_position: false,
         secret_by_kind: false,
+        failure: None,
         // These decide when a run is created, which is before its shape has any effect.
         debounce: None,
         calendar: None,

@@ -57,6 +57,10 @@ impl Fixture {
     }
 
     #[track_caller]
+    pub(in crate::tests) fn snooze(&mut self, push: &Push) {
+        self.park(push, "pause", wait(3600));
+    }
+
     fn signal(&mut self, run: RunId, name: &str, payload: &'static str) {
         assert_eq!(self.run(signal(run.job, Some(run.number), name, payload.into())), Reply::Signalled(run));
     }
