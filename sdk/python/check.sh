@@ -8,7 +8,7 @@ cd "$(dirname "$0")"
 PYTHON=${PYTHON:-python3}
 PACKAGES=(pytest==9.2.0 pytest-timeout==2.4.0 pydantic==2.14.4 django==6.1.4 pytest-xdist==3.9.0 mypy==2.5.0 opentelemetry-sdk==1.46.2
     sentry-sdk==3.1.0)
-QUICK_TESTS=(tests/test_{gates_cluster,workflows_cluster,checkpoints,gates,middleware,receive_any,recording,secrets,stops,values,workflows}.py
+QUICK_TESTS=(tests/test_{failure_handlers_cluster,gates_cluster,workflows_cluster,checkpoints,gates,middleware,receive_any,recording,secrets,stops,values,workflows}.py
     tests/test_stopped_loops.py tests/values)
 RAFTSMAN_BINARY=$(command -v "${RAFTSMAN_BINARY:-raftsman}") || { echo "which raftsman? name it in RAFTSMAN_BINARY"; exit 1; }
 RAFTSMAN_BINARY=$(realpath "$RAFTSMAN_BINARY")

@@ -105,6 +105,12 @@ def submit(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
     return submitted(client.submit(spec.kind, spec.payload, request_id=line.get("request_id"), **spec.options))
 
 
+def outbox_json(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
+    """Encodes one job for an outbox."""
+    spec = job(line["job"])
+    return {"json": client.outbox_json(spec.kind, spec.payload, **spec.options)}
+
+
 def submit_many(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
     """Submits a batch of jobs."""
     return {"jobs": [submitted(item) for item in client.submit_many([job(item) for item in line["jobs"]])]}
@@ -149,6 +155,7 @@ def terminate(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
 
 CALLS: dict[str, Callable[[JobClient, dict[str, Any]], dict[str, Any]]] = {
     "submit": submit,
+    "outbox_json": outbox_json,
     "submit_many": submit_many,
     "submit_examples": lambda client, line: submit_examples(client, line["node_group"]),
     "submit_typed": conformance_values.submit_typed,
@@ -217,6 +224,8 @@ def work(ctx: JobContext) -> bytes | None:
     payload = base64.b64encode(ctx.payload).decode()
     if traceparent := ctx.trace.get("traceparent"):
         details["traceparent"] = traceparent
+    if ctx.failure:
+        details["failure"] = {name: value for name, value in vars(ctx.failure).items() if name != "planned_time"}
     details.update(node_group=ctx.node_group, retries_left=ctx.retries_left)
     emit(event="began", execution=execution, fencing_token=execution, payload_base64=payload, **details)
     stop_reported = "unwatched" in ctx.params
@@ -293,9 +302,11 @@ def create_tracker(line: dict[str, Any]) -> TaskTracker:
     if line.get("typed"):
         conformance_values.register(tracker, emit)
     else:
+        defaults = {name: line[name] for name in ("at_most_once", "secret_payload") if name in line}
         for kind in line.get("kinds") or [None]:
-            defaults = {name: line[name] for name in ("at_most_once", "secret_payload") if name in line}
             tracker.job(kind, interrupt=False, **defaults)(work)
+        for kind in line.get("failure_handlers", []):
+            tracker.failure_handler(kind)(work)
     for schedule in line.get("schedules", []):
         payload = conformance_values.build(schedule["kind"], schedule["value"]) if "value" in schedule else None
         options = {

@@ -30,6 +30,8 @@ def _plain_jobs() -> list[Job]:
             tracestate="shop=1",
             max_retries=3,
             retry_delay=7,
+            reclaims_max=1,
+            failure_handler="plain.failed",
             run_timeout=60,
             start_deadline="2h",
             feedback="shop",

@@ -17,7 +17,7 @@ class Stoppable:
     def run(self, function: Callable[..., Any], resume: JobRun | None = None) -> JobRun:
         tracker = TaskTracker()
         tracker.job("k")(function)
-        harness = _Harness(tracker, "k", None, resume=resume)
+        harness = _Harness.of(tracker, "k", None, {"resume": resume} if resume else {})
         self.execution = harness.execution
         if harness.function.is_async:
             asyncio.run(self.execution.run_async(harness.finish))

@@ -4,21 +4,27 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import json
 import re
-import sqlite3
-from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from unittest.mock import MagicMock
 
 import pytest
 
 import raftsman
-from raftsman import JobClient, NotApplied, Rejected, TaskTracker
+from raftsman import JobClient, Rejected, TaskTracker
 from raftsman.dev import DevCluster
 from raftsman.testing import RecordingTransport, run_job
 from workers import TIMEOUT
 
 DOCS = Path(__file__).parent.parent / "docs"
+
+
+@dataclass
+class Order:
+    id: int
 
 
 def blocks(page: str) -> list[str]:
@@ -59,13 +65,14 @@ def test_admin_calls_guide(raftsman_cluster: DevCluster, capsys: pytest.CaptureF
 
 def test_failures_guide() -> None:
     """`test_sentry.py` runs the Sentry recipe."""
-    tracker, messages = TaskTracker("failures-guide"), list[str]()
-    execute(blocks("failures.md")[:1], tracker=tracker, notify_support=messages.append)
-    divide = tracker.job("divide", max_retries=1)(lambda: 1 / 0)
-    first = run_job(tracker, divide)
-    assert messages == []
-    run_job(tracker, divide, resume=first)
-    assert messages == ["divide has failed for good (error): division by zero"]
+    tracker, messages, failed = TaskTracker("failures-guide"), list[str](), dict[int, str]()
+    application = {"record": messages.append, "convert_upload": lambda _: 1 / 0, "mark_as_failed": failed.__setitem__}
+    guide = execute(blocks("failures.md")[:2], tracker=tracker, **application)
+    with RecordingTransport() as recorder:
+        JobClient().submit(guide["convert"], 7)
+        recorder.run(tracker)
+    assert messages == [f"convert has failed (error) with {left} retries left: division by zero" for left in (2, 1, 0)]
+    assert failed == {7: "RETRIES_EXHAUSTED"}
 
 
 def test_values_guide() -> None:
@@ -122,90 +129,17 @@ def test_gates_guide(raftsman_cluster: DevCluster) -> None:
     client.calendars().delete("office")
 
 
-@pytest.fixture
-def outbox(tmp_path: Path) -> Iterator[tuple[dict[str, Any], sqlite3.Connection]]:
-    guide = execute(blocks("outbox.md"))
-    with contextlib.closing(sqlite3.connect(tmp_path / "shop.db")) as database:
-        database.executescript(guide["SCHEMA"])
-        yield guide, database
-
-
-def test_a_rolled_back_transaction_submits_no_job(raftsman_cluster: DevCluster, outbox: Any) -> None:
-    (guide, database), client = outbox, JobClient(node_group="outbox-rollback")
-    with database:
-        database.execute("INSERT INTO outbox (id, kind, payload, options) VALUES ('invalid', '', 'null', '{}')")
-    guide["place_order"](database, 7)
-    with pytest.raises(sqlite3.IntegrityError):
-        guide["place_order"](database, 7)
-    guide["relay"](database, client)
-    assert len(list(client.jobs(node_group="outbox-rollback"))) == 1
-    assert database.execute("SELECT id FROM outbox WHERE error IS NOT NULL").fetchall() == [("invalid",)]
-
-
-def test_a_relay_that_dies_before_the_delete_submits_one_job(raftsman_cluster: DevCluster, outbox: Any) -> None:
-    (guide, database), shipped = outbox, list[Any]()
-    tracker, client = TaskTracker("outbox"), JobClient(node_group="outbox")
-    tracker.job("order.ship")(lambda order: shipped.append(order))
-    guide["place_order"](database, 7)
-    database.execute("CREATE TRIGGER crash BEFORE DELETE ON outbox BEGIN SELECT RAISE(ABORT, 'the relay died'); END")
-    with pytest.raises(sqlite3.IntegrityError, match="the relay died"):
-        guide["relay"](database, client)
-    with tracker:
-        (first,) = client.jobs(node_group="outbox")
-        client.job(first.job_id).result(TIMEOUT)
-    database.execute("DROP TRIGGER crash")
-    guide["relay"](database, JobClient(node_group="outbox"))
-    assert [job.job_id for job in client.jobs(node_group="outbox")] == [first.job_id]
-    assert (shipped, database.execute("SELECT * FROM outbox").fetchall()) == ([{"order_id": 7}], [])
+def test_outbox_guide() -> None:
+    tracker, recorder, connection = TaskTracker("outbox-guide"), RecordingTransport(), MagicMock()
+    ship, client = tracker.job("ship", priority=5)(lambda order: None), JobClient(transport=recorder)
+    execute(blocks("outbox.md"), client=client, ship=ship)["place_order"](connection, Order(7))
+    assert recorder.jobs() == []
+    client.submit(ship, Order(7), max_retries=3)
+    row = json.loads(connection.execute.call_args.args[1][0])
+    assert row["task_id"] and row == {**recorder.jobs()[0].all, "task_id": row["task_id"]}
 
 
 def test_a_request_id_does_not_cover_the_trace_context(raftsman_cluster: DevCluster) -> None:
     client = JobClient(node_group="key-trace")
     first, second = (client.submit("k", request_id="key-trace", traceparent=f"00-{n * 32}-{n * 16}-01") for n in "12")
     assert first.id == second.id
-
-
-@pytest.mark.parametrize("was_accepted", [True, False])
-def test_a_mismatch_deletes_a_row_only_if_its_job_exists(raftsman_cluster: DevCluster, outbox: Any, was_accepted: bool) -> None:
-    (guide, database), client, group = outbox, JobClient(), f"outbox-mismatch-{was_accepted}"
-    guide["place_order"](database, 7, node_group=group, **({"priority": 5} if was_accepted else {"gate": "missing"}))
-    for change in ("DELETE", "UPDATE"):
-        database.execute(f"CREATE TRIGGER no_{change} BEFORE {change} ON outbox BEGIN SELECT RAISE(ABORT, 'died'); END")
-    with pytest.raises(sqlite3.IntegrityError, match="died"):
-        guide["relay"](database, client)
-    database.executescript("DROP TRIGGER no_DELETE; DROP TRIGGER no_UPDATE")
-    database.execute("UPDATE outbox SET options = json_remove(options, '$.priority', '$.gate')")
-    guide["relay"](database, client)
-    assert database.execute("UPDATE outbox SET error = NULL").rowcount == (0 if was_accepted else 1)
-    guide["relay"](database, client)
-    assert (len(list(client.jobs(node_group=group))), database.execute("SELECT * FROM outbox").fetchall()) == (1, [])
-
-
-def test_a_row_with_a_stored_rejection_is_submitted_after_the_fix(raftsman_cluster: DevCluster, outbox: Any) -> None:
-    (guide, database), client = outbox, JobClient(node_group="outbox-gate")
-    guide["place_order"](database, 7, gate="carrier")
-    guide["relay"](database, client)
-    assert "carrier" in database.execute("SELECT error FROM outbox").fetchone()[0]
-    client.gates().set(raftsman.Gate("carrier", concurrency=1))
-    with database:
-        database.execute("UPDATE outbox SET error = NULL")
-    guide["relay"](database, client)
-    assert (len(list(client.jobs(node_group="outbox-gate"))), database.execute("SELECT * FROM outbox").fetchall()) == (1, [])
-
-
-def test_a_full_node_group_or_a_proxy_only_postpones_its_rows(outbox: Any) -> None:
-    (guide, database), attempts = outbox, []
-
-    class Client:
-        def submit(self, *_: Any, node_group: str, **options: Any) -> None:
-            attempts.append(node_group)
-            if node_group == "full":
-                raise NotApplied("the node group is full", reason="BUSY")
-            if node_group == "proxied":
-                raise Rejected("unexpected response with status 404")
-
-    for order_id, group in enumerate(["full", "full", "proxied", "mail"]):
-        guide["place_order"](database, order_id, node_group=group)
-    guide["relay"](database, Client())
-    assert attempts == ["full", "proxied", "mail"]
-    assert database.execute("SELECT key_suffix, error, due_at > 0 FROM outbox").fetchall() == [(0, None, 1)] * 3

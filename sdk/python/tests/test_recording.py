@@ -10,7 +10,19 @@ from typing import Any
 import pytest
 
 from jobtracker import jobtracker
-from raftsman import AsyncJobClient, Job, JobClient, RaftsmanError, Rejected
+from raftsman import (
+    AsyncJobClient,
+    Failed,
+    Job,
+    JobClient,
+    JobContext,
+    RaftsmanError,
+    Rejected,
+    RunFailure,
+    Steps,
+    TaskTracker,
+    bind,
+)
 from raftsman.testing import RecordingTransport
 
 
@@ -79,3 +91,46 @@ def test_a_block_captures_a_client_with_an_address() -> None:
         with RecordingTransport() as recorder:
             client.submit("k", secret_payload=True)
         assert len(recorder.jobs()) == 1 and server.requests.empty()
+
+
+def test_recorded_jobs_run_once_with_their_retries_waits_and_successors() -> None:
+    recorder, tracker = RecordingTransport(), TaskTracker("shop")
+    client = JobClient(node_group="shop", transport=recorder)
+
+    @tracker.job("ship", max_retries=1)
+    def ship(ctx: JobContext, order: Order) -> int:
+        ctx.wait("packing", 3600)
+        if ctx.retries_left:
+            raise ConnectionError
+        client.submit("mail", "shipped")
+        return order.order_id
+
+    tracker.job()(lambda text: text)
+    client.submit(ship, Order(7), delay="1h")
+    client.submit("other", node_group="elsewhere")
+    client.cron("nightly", "@daily")
+    runs = recorder.run(tracker)
+    assert [(run.kind, run.attempt, run.result()) for run in runs] == [("ship", 3, 7), ("mail", 1, "shipped")]
+    assert asyncio.run(recorder.run_async(tracker)) == []
+    client.submit(Steps().then("ship"))
+    with pytest.raises(NotImplementedError, match="only a cluster can run"):
+        recorder.run(tracker)
+
+
+def test_a_failed_recorded_job_runs_its_handler_with_its_arguments() -> None:
+    recorder, tracker, seen = RecordingTransport(), TaskTracker(), list[object]()
+
+    @tracker.job("convert", max_retries=3)
+    def convert(upload: int, width: int) -> None:
+        raise Failed("not an image")
+
+    @tracker.failure_handler(convert)
+    async def convert_failed(ctx: JobContext, upload: int, failure: RunFailure) -> None:
+        if ctx.attempt == 1:
+            raise ConnectionError
+        seen.append((upload, failure.kind, failure.cause, failure.error, ctx.params))
+
+    JobClient(transport=recorder).submit(bind(convert, 7, 640), params={"user": "ann"})
+    runs = asyncio.run(recorder.run_async(tracker))
+    assert [(run.kind, run.outcome) for run in runs] == [("convert", "EXECUTE_FAILED"), ("convert.failed", "EXECUTE_SUCCESS")]
+    assert seen == [(7, "convert", "FAILED", "not an image", {"user": "ann"})]

@@ -36,6 +36,7 @@ from .job_info import JobInfo, JobResult, LogLine, LogPage, Progress
 from .middleware import Middleware
 from .options import Job, JobOptions, SubmitOptions
 from .progress import Backfill, Cause, Child, Explanation, StepStatus
+from .run_failure import RunFailure
 from .schedules import AsyncSchedules, CronPreview, ScheduleInfo, Schedules
 from .steps import Condition, Step, StepOptions, Steps
 from .tasktracker import TaskTracker
@@ -103,6 +104,7 @@ __all__ = [
     "RaftsmanError",
     "Rejected",
     "RunCheckpoints",
+    "RunFailure",
     "RunInfo",
     "ScheduleInfo",
     "Schedules",

@@ -109,6 +109,10 @@ class AsyncJobClient(Generic[Typed]):
         result = await self._perform(_submit.submit(self.client._submitter, Job(kind, payload, **options), request_id))
         return self._handle_for(kind, result)
 
+    def outbox_json(self, kind: Kind | Steps, payload: Any = None, **options: Unpack[JobOptions]) -> str:
+        """See `JobClient.outbox_json`. It needs no `await`."""
+        return self.client.outbox_json(kind, payload, **options)
+
     async def cron(
         self, kind: Kind | Steps, expression: str, payload: Any = None, **options: Unpack[JobOptions]
     ) -> AsyncJobHandle:

@@ -111,6 +111,11 @@ class RunInfo:
             all=data,
         )
 
+    @property
+    def failure_handler_job_id(self) -> str:
+        """The job that the cluster has created to handle this run's failure. Empty if there is none."""
+        return str(self.all.get("failure_handler_job_id") or "")
+
 
 @dataclass(frozen=True)
 class RunCheckpoints:

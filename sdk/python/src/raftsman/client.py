@@ -10,7 +10,7 @@ from ._api import _job_operations, _redirect, _submit
 from ._api._access import Access
 from ._api._job_operations import NOT_GIVEN
 from ._api._operation import Operation, Pages, perform
-from ._api._recording import RecordingTransport, unsupported_call
+from ._api._recording import Recorder, unsupported_call
 from ._api._transport import Transport
 from ._support import _guesses
 from ._support._typing import AsyncReturns, Payload, Plain, Result, Returns, Typed, Value
@@ -38,7 +38,7 @@ class _Settings(TypedDict, total=False):
     request_timeout: float
     access: Access | None
     middleware: Iterable[Middleware]
-    transport: RecordingTransport | None
+    transport: Recorder | None
 
 
 class JobClient(Generic[Typed]):
@@ -77,9 +77,9 @@ class JobClient(Generic[Typed]):
         access: Access | None = None,
         middleware: Iterable[Middleware] = (),
         typed_results: bool = False,
-        transport: RecordingTransport | None = None,
+        transport: Recorder | None = None,
     ) -> None:
-        if transport is not None and not isinstance(transport, RecordingTransport):
+        if transport is not None and not isinstance(transport, Recorder):
             raise TypeError(f"invalid transport {transport!r}; use a raftsman.testing.RecordingTransport")
         self._own_recorder = transport
         access = _merge_access(addresses, access)
@@ -147,6 +147,13 @@ class JobClient(Generic[Typed]):
         if _:
             raise TypeError(_guesses.SEVERAL_PAYLOADS)
         return self._handle_for(kind, self._perform(_submit.submit(self._submitter, Job(kind, payload, **options), request_id)))
+
+    def outbox_json(self, kind: Kind | Steps, payload: Any = None, **options: Unpack[JobOptions]) -> str:
+        """Returns the job that `submit` would send, as text for the table `raftsman_outbox`. It does not contact the cluster.
+
+        cursor.execute("INSERT INTO raftsman_outbox (job) VALUES (%s)", [client.outbox_json(ship, order)])
+        """
+        return _submit.outbox_json(self._submitter, Job(kind, payload, **options))
 
     def cron(self, kind: Kind | Steps, expression: str, payload: Any = None, **options: Unpack[JobOptions]) -> JobHandle:
         """Submits a job that runs on a cron schedule.
@@ -240,7 +247,7 @@ class JobClient(Generic[Typed]):
         return test_cluster
 
     @property
-    def _recorder(self) -> RecordingTransport | None:
+    def _recorder(self) -> Recorder | None:
         return self._own_recorder or (_redirect.recorders[-1] if _redirect.recorders else None)
 
     @property

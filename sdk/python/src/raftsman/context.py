@@ -19,6 +19,7 @@ from ._support._open_calls import Wait
 from ._support._uninterrupted import finish_then_cancel
 from ._support._wait_for import enclosing_timeout
 from .items import Input
+from .run_failure import RunFailure
 from .steps import StepRef, step_name
 
 if TYPE_CHECKING:
@@ -149,6 +150,11 @@ class JobContext:
     def planned_time(self) -> datetime | None:
         """The run's scheduled time. It stays the same across retries."""
         return parse_timestamp(self._push.get("planned_time"))
+
+    @property
+    def failure(self) -> RunFailure | None:
+        """In a failure handler, the run that failed. Otherwise `None`."""
+        return RunFailure.of(failure) if (failure := self._push.get("failure")) else None
 
     @property
     def trace(self) -> dict[str, str]:

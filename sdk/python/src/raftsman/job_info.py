@@ -8,6 +8,7 @@ from ._encoding import _serialization
 from ._encoding._time_format import parse_duration, parse_timestamp
 from .checkpoints import RunInfo
 from .gates import Gate, GateWait
+from .run_failure import RunFailure
 
 
 @dataclass(frozen=True)
@@ -56,6 +57,11 @@ class JobInfo:
         return Progress(
             int(run["progress"].get("done", 0)), int(run["progress"].get("total", 0)), run.get("progress_message", "")
         )
+
+    @property
+    def failure(self) -> RunFailure | None:
+        """For a failure handler, the run that failed."""
+        return RunFailure.of(self.all["failure"]) if self.all.get("failure") else None
 
     @property
     def secret_payload(self) -> bool:

@@ -87,6 +87,10 @@ class JobOptions(TypedDict, total=False):
     """With `retry_delay_max`: the maximum random reduction of each delay, from 0 to 100. Defaults to 20."""
     at_most_once: bool
     """Whether a run whose execution is lost or interrupted becomes DEAD instead of restarting. It excludes retries and waits."""
+    reclaims_max: int | None
+    """How often a run is executed again after its worker was lost. It can only lower the cluster's limit."""
+    failure_handler: str | None
+    """The kind of the job that the cluster creates when a run fails. Defaults to the function's `TaskTracker.failure_handler`."""
     run_timeout: Duration
     """The time after which an attempt is asked to stop. By default, there is no limit."""
     start_deadline: Duration
@@ -327,6 +331,8 @@ _PASS_THROUGH = (
     "secret_params",
     "priority",
     "content_type",
+    "reclaims_max",
+    "failure_handler",
     "close_failures",
     "description",
     "owner",

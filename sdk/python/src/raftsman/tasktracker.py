@@ -22,6 +22,7 @@ from .steps import Steps
 
 logger = logging.getLogger("raftsman")
 
+_KIND_LENGTH_MAX = 64
 
 LOG_FORMAT = DEFAULT_LOG_FORMAT
 """@private The format that applies if the application has not configured logging."""
@@ -178,6 +179,38 @@ class TaskTracker(Worker):
                 with contextlib.suppress(AttributeError):  # A bound method does not accept attributes.
                     call.__raftsman_job__ = (kind, self.node_group)  # type: ignore[attr-defined]
                     call.__raftsman_options__ = defaults  # type: ignore[attr-defined]
+            return call
+
+        return register
+
+    def failure_handler[F: Callable[..., Any]](self, job: Kind, *, kind: str | None = None) -> Callable[[F], F]:
+        """Returns a decorator that registers the failure handler of a job's function, or of a kind.
+
+            @tracker.failure_handler(convert)
+            def convert_failed(upload: Upload, failure: RunFailure) -> None: ...
+
+        The cluster runs it once for each run that ends without success, even if the job crashed its worker. It takes the job's
+        payload or arguments, and optionally a `RunFailure` and a `JobContext`. It has 20 retries.
+
+        Its `kind` defaults to that of the job with the suffix `.failed`. Submits of the function and this tracker's schedules
+        name it by themselves. A job that is submitted by the name of its kind needs the option `failure_handler`.
+        """
+        job_kind, options = resolve_kind(job)
+        handler_kind = kind or f"{job_kind}.failed"
+        if len(handler_kind) > _KIND_LENGTH_MAX:
+            raise ValueError(f"the kind {handler_kind!r} has more than {_KIND_LENGTH_MAX} characters; pass a shorter kind=...")
+        if options.get("node_group", self.node_group) != self.node_group:
+            raise ValueError(f"a failure handler runs in its job's node group; use the TaskTracker of {options['node_group']!r}")
+
+        is_secret = options.get("secret_payload") or (
+            job_kind in self._functions and self._functions[job_kind].has_secret_payload
+        )
+
+        def register(call: F) -> F:
+            self.job(handler_kind, secret_payload=bool(is_secret))(call)
+            self._functions[handler_kind].is_failure_handler = True
+            self._defaults.setdefault(job_kind, {})["failure_handler"] = handler_kind
+            getattr(job, "__raftsman_options__", {})["failure_handler"] = handler_kind
             return call
 
         return register

@@ -3,13 +3,14 @@
 import asyncio
 import contextlib
 import functools
+import itertools
 import threading
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal, Unpack, cast, overload
 
 from ._api import _submit
-from ._api._recording import RecordedJob, RecordingTransport
+from ._api._recording import RecordedJob, Recorder
 from ._api._request import Request
 from ._api._transport import Transport
 from ._encoding import _serialization
@@ -20,6 +21,7 @@ from ._runtime._job_function import ERROR_BYTES_MAX, RESULT_BYTES_MAX, result_ty
 from ._runtime._job_log import JobLogBuffer, capture_job_logs
 from ._runtime._printed_output import capture_print
 from ._runtime._step_channel import StepChannel
+from ._runtime._worker import Worker
 from ._support._memory_checkpoints import MemoryCheckpoints
 from .checkpoints import Checkpoint, ParkedWait
 from .errors import JobFailed
@@ -30,7 +32,23 @@ from .tasktracker import TaskTracker
 
 __all__ = ["JobRun", "RecordedJob", "RecordingTransport", "run_job", "run_job_async"]
 
-_JOB_ID, _RUN_ID = "1.0", "1.0/0"
+#: A job that snoozes or submits itself without end would otherwise hang its test.
+_EXECUTIONS_MAX = 10_000
+#: The fields of a job whose runs only a cluster can create.
+_SCHEDULE_FIELDS, _WORKFLOW_FIELDS = ("cron", "repeat", "on_demand"), ("steps", "shards", "auto_shards", "broadcast")
+#: What a failure handler gets from its job, and its own retries.
+_HANDLER_FIELDS = (
+    "node_group",
+    "payload",
+    "payload_base64",
+    "content_type",
+    "params",
+    "secret_params",
+    "secret_payload",
+    "trace",
+)
+_HANDLER_RETRY = {"retries_max": 20}
+_ATTEMPT_OPTIONS = ("attempt", "inputs", "cancelled", "draining", "resume", "signals")
 
 
 @dataclass(frozen=True)
@@ -51,11 +69,15 @@ class JobRun:
     """The returned steps, as the HTTP API receives them."""
     result_bytes: bytes = field(repr=False)
     _function: Any = field(repr=False)
-    _attempt: int = field(repr=False)
+    attempt: int
+    """The number of this attempt, starting at 1."""
+    kind: str
+    job_id: str
     _memory: MemoryCheckpoints | None = field(default=None, repr=False, compare=False)
     progress_message: str = ""
     """The message of the last progress."""
     _retries: int = field(default=0, repr=False, compare=False)
+    _is_retried: bool = field(default=False, repr=False, compare=False)
 
     @property
     def checkpoints(self) -> dict[str, Checkpoint]:
@@ -80,10 +102,10 @@ class JobRun:
         """Decodes the result as `returns`, or as the function's return type. Raises `JobFailed` unless the job succeeded."""
         if self.outcome != "EXECUTE_SUCCESS":
             raise JobFailed(
-                _JOB_ID,
+                self.job_id,
                 self.outcome,
                 "the run is parked; continue it with resume=..." if self.parked else self.error,
-                self._attempt,
+                self.attempt,
             )
         return _serialization.read(self.result_bytes, returns or result_type(self._function))
 
@@ -109,24 +131,86 @@ def run_job(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unp
     `signals` are pairs of a name and a payload. `resume` continues an earlier `JobRun` with its checkpoints, as if its wait had
     passed: a pending `receive` gets one of the signals, or otherwise times out.
     """
-    harness = _Harness(tracker, job, payload, **options)
-    with harness.environment():
-        if harness.function.is_async:
-            asyncio.run(harness.execution.run_async(harness.finish))
-        else:
-            harness.execution.run(harness.finish)
-    return harness.report()
+    return _Harness.of(tracker, job, payload, options).run()
 
 
 async def run_job_async(tracker: TaskTracker, job: Kind, payload: Any = None, **options: Unpack[_RunOptions]) -> JobRun:
     """Like `run_job`, for async tests. An async job runs on the current event loop, and any other in a thread."""
-    harness = _Harness(tracker, job, payload, **options)
-    with harness.environment():
-        if harness.function.is_async:
-            await asyncio.ensure_future(harness.execution.run_async(harness.finish))
-        else:
-            await asyncio.to_thread(harness.execution.run, harness.finish)
-    return harness.report()
+    return await _Harness.of(tracker, job, payload, options).run_async()
+
+
+class RecordingTransport(Recorder):
+    """Takes the place of the cluster in a test. It records submits, and raises for every other call.
+
+        recorder = RecordingTransport()
+        JobClient(transport=recorder).submit("mail.send", {"to": "ann"})
+        assert recorder.jobs()[0].payload == {"to": "ann"}
+
+    Inside a `with` block, every other client of the process uses it too, even one with an address. Each submit gets a new
+    job id, so a repeated task id is recorded twice.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._started: set[str] = set()
+
+    def run(self, worker: Worker) -> list[JobRun]:
+        """Runs the recorded jobs of the worker's node groups in this thread, in order, and returns the last attempt of each.
+
+        That includes their retries, their failure handlers and the jobs that they submit, but no job that has run before.
+        Delays and waits pass at once. Schedules are left out, and a workflow is an error.
+        """
+        runs: list[JobRun] = []
+        for harness in self._executions(worker, runs):
+            harness.run()
+        return runs
+
+    async def run_async(self, worker: Worker) -> list[JobRun]:
+        """Like `run`, for async tests."""
+        runs: list[JobRun] = []
+        for harness in self._executions(worker, runs):
+            await harness.run_async()
+        return runs
+
+    def _executions(self, worker: Worker, runs: list[JobRun]) -> Iterator[_Harness]:
+        """The caller runs each execution before it takes the next."""
+        trackers = {tracker.node_group: tracker for tracker in worker.trackers}
+        count = itertools.count(1)
+        while jobs := [job for job in self.jobs() if job.node_group in trackers and job.job_id not in self._started]:
+            for job in jobs:
+                self._started.add(job.job_id)
+                for harness in _executions_of(trackers[job.node_group], {**job.all, "job_id": job.job_id}, runs):
+                    if next(count) > _EXECUTIONS_MAX:
+                        raise RuntimeError(f"the jobs have not ended after {_EXECUTIONS_MAX} executions; the last was {job.kind}")
+                    yield harness
+
+
+def _executions_of(tracker: TaskTracker, spec: dict[str, Any], runs: list[JobRun]) -> Iterator[_Harness]:
+    """Yields the executions of a job and of its failure handler, and adds their last attempts to `runs`."""
+    if any(map(spec.get, _SCHEDULE_FIELDS)):
+        return
+    if any(map(spec.get, _WORKFLOW_FIELDS)):
+        raise _needs_cluster(spec)
+    run = None
+    while run is None or run.parked or run._is_retried:
+        yield (harness := _Harness(tracker, spec, resume=run))
+        run = harness.report()
+    if run.steps:
+        raise _needs_cluster(spec)
+    runs.append(run)
+    if run.outcome != "EXECUTE_SUCCESS" and spec.get("failure_handler"):
+        failure = {name: harness.execution.job._push[name] for name in ("job_id", "run_id", "task_id", "kind", "planned_time")}
+        failure["cause"] = "FAILED" if run.outcome == "EXECUTE_FAILED" else "RETRIES_EXHAUSTED"
+        failure.update(error=run.error, outcome_unknown=run.at_most_once and run.outcome == "EXECUTE_EXCEPTION")
+        handler = {name: spec[name] for name in _HANDLER_FIELDS if name in spec}
+        handler.update(
+            kind=spec["failure_handler"], job_id=f"{run.job_id.removesuffix('.0')}.1", retry=_HANDLER_RETRY, failure=failure
+        )
+        yield from _executions_of(tracker, handler, runs)
+
+
+def _needs_cluster(spec: dict[str, Any]) -> NotImplementedError:
+    return NotImplementedError(f"{spec['kind']} is a workflow, which only a cluster can run; use the raftsman_cluster fixture")
 
 
 class _Harness:
@@ -135,8 +219,7 @@ class _Harness:
     def __init__(
         self,
         tracker: TaskTracker,
-        job: Kind,
-        payload: Any,
+        spec: dict[str, Any],
         *,
         attempt: int | None = None,
         resume: JobRun | None = None,
@@ -144,10 +227,9 @@ class _Harness:
         inputs: Sequence[Input] = (),
         cancelled: bool = False,
         draining: bool = False,
-        **options: Unpack[JobOptions],
     ) -> None:
-        spec = _submit.encode_job(_submit.resolve_job(Job(job, payload, **options), tracker.node_group, "test"))
-        function = tracker._functions.get(spec["kind"]) or tracker._functions.get(None)
+        # The cluster sends a failure handler only to a worker that names its kind.
+        function = tracker._functions.get(spec["kind"]) or (None if "failure" in spec else tracker._functions.get(None))
         if function is None:
             kinds = ", ".join(sorted(filter(None, tracker._functions))) or "none"
             raise LookupError(f"the TaskTracker has no job of kind {spec['kind']!r}; its kinds are: {kinds}")
@@ -156,8 +238,8 @@ class _Harness:
         self._retries = attempt - 1 if attempt else resume._retries + (resume.parked is None) if resume else 0
         push["retries_left"] = max(spec.get("retry", {}).get("retries_max", 0) - self._retries, 0)
         if attempt is None:
-            attempt = resume._attempt + 1 if resume else 1
-        push.update(execution="1", job_id=_JOB_ID, run_id=_RUN_ID, attempt=attempt, planned_time=spec.get("trigger_time", now()))
+            attempt = resume.attempt + 1 if resume else 1
+        push.update(execution="1", run_id=f"{spec['job_id']}/0", attempt=attempt, planned_time=spec.get("trigger_time", now()))
         self._memory = MemoryCheckpoints(resume._memory if resume else None, signals, push)
         push.update(has_checkpoints=bool(self._memory.stored), planned_time=self._memory.planned_time)
         self.function, self._message = function, dict[str, Any]()
@@ -167,6 +249,29 @@ class _Harness:
         self.execution.job._is_draining = lambda: draining
         if cancelled:
             self.execution.request_stop(StopCause.TERMINATED, StopCause.TERMINATED.value)
+
+    @staticmethod
+    def of(tracker: TaskTracker, job: Kind, payload: Any, options: _RunOptions) -> _Harness:
+        job_options: Any = dict(options)
+        own = {name: job_options.pop(name) for name in _ATTEMPT_OPTIONS if name in options}
+        spec = _submit.encode_job(_submit.resolve_job(Job(job, payload, **job_options), tracker.node_group, "test"))
+        return _Harness(tracker, {**spec, "job_id": "1.0"}, **own)
+
+    def run(self) -> JobRun:
+        with self.environment():
+            if self.function.is_async:
+                asyncio.run(self.execution.run_async(self.finish))
+            else:
+                self.execution.run(self.finish)
+        return self.report()
+
+    async def run_async(self) -> JobRun:
+        with self.environment():
+            if self.function.is_async:
+                await asyncio.ensure_future(self.execution.run_async(self.finish))
+            else:
+                await asyncio.to_thread(self.execution.run, self.finish)
+        return self.report()
 
     @contextlib.contextmanager
     def environment(self) -> Iterator[None]:
@@ -179,13 +284,13 @@ class _Harness:
 
     def report(self) -> JobRun:
         self.execution.log_buffer.close()
-        lines, progress = self.execution.log_buffer.pending()
+        job, (lines, progress) = self.execution.job, self.execution.log_buffer.pending()
         items = [item for request in self._emitted for item in request.get("items", [])]
         return JobRun(
             outcome=self._message["action"],
             error=self._message.get("error", ""),
             retry_after=self._message.get("retry_after"),
-            logs=[LogLine(parse_timestamp(line["time"]), line["level"], "BIZ", line["text"], _RUN_ID) for line in lines],
+            logs=[LogLine(parse_timestamp(line["time"]), line["level"], "BIZ", line["text"], job.run_id) for line in lines],
             progress=progress and (progress.done, progress.total),
             progress_message=progress.message if progress else "",
             _retries=self._retries,
@@ -193,7 +298,10 @@ class _Harness:
             steps=[step for request in self._emitted for step in request.get("steps", [])],
             result_bytes=_serialization.decode_field(self._message, "result"),
             _function=self.function.call,
-            _attempt=self.execution.job.attempt,
+            attempt=job.attempt,
+            kind=job.kind,
+            job_id=job.job_id,
+            _is_retried=self._message["action"] in ("EXECUTE_EXCEPTION", "EXECUTE_LATER") and job.retries_left > 0,
             _memory=self._memory,
         )
 

@@ -3,7 +3,7 @@
 import json
 import threading
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Self
 
 from .._encoding import _serialization
 from ..errors import RaftsmanError, batch_rejection
@@ -40,16 +40,8 @@ class RecordedJob:
         return value
 
 
-class RecordingTransport:
-    """Takes the place of the cluster in a test. It records submits, runs nothing, and raises for every other call.
-
-        recorder = RecordingTransport()
-        JobClient(transport=recorder).submit("mail.send", {"to": "ann"})
-        assert recorder.jobs()[0].payload == {"to": "ann"}
-
-    Inside a `with` block, every other client of the process uses it too, even one with an address. Each submit gets a new
-    job id, so a repeated task id is recorded twice.
-    """
+class Recorder:
+    """The part of `raftsman.testing.RecordingTransport` that clients use."""
 
     def __init__(self) -> None:
         self._lock, self._jobs, self._count = threading.Lock(), list[RecordedJob](), 0
@@ -65,7 +57,7 @@ class RecordingTransport:
         with self._lock:
             self._jobs.clear()
 
-    def __enter__(self) -> RecordingTransport:
+    def __enter__(self) -> Self:
         _redirect.recorders.append(self)
         return self
 
@@ -99,7 +91,7 @@ class RecordingTransport:
 
 def unsupported_call(call: str) -> RaftsmanError:
     """Returns the error for a call that only a cluster could answer."""
-    fix = "run the job with raftsman.testing.run_job, or use the raftsman_cluster fixture"
+    fix = "run the recorded jobs with its method run, or use the raftsman_cluster fixture"
     return RaftsmanError(f"a recording client only records submits, so it cannot perform {call}; {fix}")
 
 

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 from ._transport import Transport
 
 if TYPE_CHECKING:
-    from ._recording import RecordingTransport
+    from ._recording import Recorder
 
 #: The recording transports whose `with` blocks are open. All clients use the last.
-recorders: list[RecordingTransport] = []
+recorders: list[Recorder] = []
 _transports: list[Transport] = []
 
 

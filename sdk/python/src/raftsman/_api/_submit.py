@@ -50,6 +50,14 @@ def submit(submitter: Submitter, job: Job, request_id: str | None) -> Operation[
         return (yield from send(submit_request(encode_job(job), request_id)))
 
 
+def outbox_json(submitter: Submitter, job: Job) -> str:
+    """Returns the body that `submit` would send."""
+    job = _resolve_with_task_id(job, submitter.node_group, None, 0)
+    with contextlib.ExitStack() as stack:
+        _enter_middleware(stack, submitter.middleware, job)
+        return (submit_request(encode_job(job), None).encode_body() or b"").decode()
+
+
 def put_schedule(submitter: Submitter, job: Job, *, declared: bool) -> Operation[dict[str, Any]]:
     """Puts a schedule, and returns the API's result with the `task` that middleware may have changed."""
     job = resolve_job(job, submitter.node_group, "")

@@ -65,7 +65,7 @@ class JobFunction:
         #: Returns a text to append to the error of an attempt. A framework uses it to recognize the exception later.
         self.error_suffix: Callable[[BaseException], str] = lambda _: ""
         self.is_at_most_once, self.enforces_at_most_once, self.transaction_mode = False, enforce_at_most_once, transaction_mode
-        self.is_declared_secret = False
+        self.is_declared_secret = self.is_failure_handler = False
         self.captures_print, self.failure_hooks = capture_print, failure_hooks
         #: The module of the application's function, which a framework may have wrapped.
         self.module = str(getattr(inspect.unwrap(call), "__module__", ""))
@@ -90,6 +90,8 @@ class JobFunction:
 
     def prepare_call(self, job: JobContext) -> Callable[[], Any]:
         """Decodes the payload, and returns the call of the function. The caller awaits the result of an async one."""
+        if self.is_failure_handler and not job.failure:
+            raise Failed(f"kind {job.kind} is a failure handler, but this job was submitted directly")
         if job._is_secret:
             arguments = self._decode_secret(job)
         else:

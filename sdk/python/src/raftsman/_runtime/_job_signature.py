@@ -21,6 +21,7 @@ from .._encoding._secrecy import Mismatch, holds_secret, shown
 from .._support._signatures import signature
 from ..context import JobContext
 from ..errors import UnreadableValue
+from ..run_failure import RunFailure
 
 _CONTEXT_NAMES = ("ctx", "context")
 _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
@@ -35,7 +36,9 @@ class JobSignature:
     def __init__(self, function: Callable[..., Any]) -> None:
         self._function, self._name = function, function_name(function)
         self._all = _parameters(function)
-        self._contexts = _context_names(self._all)
+        self._failures = [item.name for item in self._all if _is_annotated(item, RunFailure)]
+        #: The parameters that the SDK supplies.
+        self._contexts = [*_context_names(self._all), *self._failures]
         self._signature = inspect.Signature([item for item in self._all if item.name not in self._contexts])
         self._named = {name: item for name, item in self._signature.parameters.items() if item.kind not in _VARIADIC}
         variadic = {item.kind: item for item in self._all if item.kind in _VARIADIC}
@@ -148,7 +151,7 @@ class JobSignature:
         """Calls the function. Leading arguments are passed by position, as decorators expect."""
         args, kwargs = [], dict(arguments)
         for name in self._contexts:
-            kwargs[name] = job
+            kwargs[name] = job and job.failure if name in self._failures else job
         for item in self._all:
             if item.kind not in _POSITIONAL or (item.name not in kwargs and item.kind is not Parameter.POSITIONAL_ONLY):
                 break
@@ -184,7 +187,8 @@ class JobSignature:
                 arguments[name] = parameter.default
             else:
                 arguments[name] = decoder.convert(value, self._type_of(parameter), shown(name) if parameter is keywords else name)
-        if unknown and not job.step:  # A step inherits its workflow's payload, which also has the keys of other steps.
+        # A step inherits its workflow's payload, which also has the keys of other steps. A failure handler inherits its job's.
+        if unknown and not job.step and not job.failure:
             raise Mismatch(f"{self._name} has no parameter {shown(unknown[0])}")
         return arguments
 
@@ -270,10 +274,14 @@ def _context_names(parameters: list[Parameter]) -> list[str]:
         if item.annotation is Parameter.empty:
             is_early = item.kind in _POSITIONAL and index - len(names) < 2
             is_context = item.name in _CONTEXT_NAMES if is_early else item.name == "ctx" and item.default is Parameter.empty
-        elif isinstance(item.annotation, str):
-            is_context = item.annotation.strip("'\"").rpartition(".")[2] == JobContext.__name__
         else:
-            is_context = item.annotation is JobContext
+            is_context = _is_annotated(item, JobContext)
         if is_context and item.kind not in _VARIADIC:
             names.append(item.name)
     return names
+
+
+def _is_annotated(parameter: Parameter, kind: type) -> bool:
+    if isinstance(parameter.annotation, str):
+        return parameter.annotation.strip("'\"").rpartition(".")[2] == kind.__name__
+    return parameter.annotation is kind

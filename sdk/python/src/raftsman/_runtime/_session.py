@@ -263,6 +263,10 @@ class Session:
         body.update(owed=unacknowledged, draining=draining, leave=leave, labels=self._labels, continues_at_most_once=True)
         if not kinds and _COMMAND_KIND not in self._functions:
             body["excludes_commands"] = True
+        if not kinds and (
+            handlers := sorted(kind for kind, function in self._functions.items() if kind and function.is_failure_handler)
+        ):
+            body["failure_handler_kinds"] = handlers
         if secret_kinds := sorted(kind for kind, function in self._functions.items() if kind and function.has_secret_payload):
             body["secret_kinds"] = secret_kinds
         if self._has_fixed_identity:
