@@ -10,7 +10,7 @@ cd "$(dirname "$0")"
 PATH=$(./find-go.sh):$PATH
 # The tests mostly wait for the cluster.
 PARALLEL_TESTS=16
-QUICK_FILES=({checkpoint,codec,docs,error_origin,execution,failure,job_handle,secret_payload,stop,submit,workflow}_test.go)
+QUICK_FILES=({checkpoint,codec,docs,error_origin,execution,failure,job_handle,outbox,secret_payload,stop,submit,workflow}_test.go)
 VERSION=v0.1.0
 
 module=$(go list -m)
@@ -21,7 +21,7 @@ if [ "${1:-}" = --quick ]; then
     exec go test -count 1 -vet off -parallel "$PARALLEL_TESTS" -run "^($names)\$" .
 fi
 go test -count 1 -parallel "$PARALLEL_TESTS" "$@" ./...
-../../scripts/test/with-postgres.sh go -C recipes test -count 1 "$@" ./...
+go -C recipes test -count 1 "$@" ./...
 
 # Without a proxy, a step that depends on a published module fails.
 GOPROXY=off ../conformance/quick_start.py .

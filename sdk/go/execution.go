@@ -45,6 +45,8 @@ type Execution struct {
 	Trace TraceContext
 	// Parent is set for the child of a workflow.
 	Parent *Parent
+	// Failure is set for a failure handler.
+	Failure *RunFailure
 
 	ctx         context.Context
 	cancel      context.CancelCauseFunc

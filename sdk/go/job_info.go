@@ -26,6 +26,8 @@ type JobInfo struct {
 	WhyWaiting      string    `json:"why_waiting"`      // A human-readable reason why the job is not running.
 	Run             *RunInfo  // The active or last run, if there is one.
 	Parent          *Parent   // Set for the child of a workflow.
+
+	Failure *RunFailure // Set for a failure handler.
 }
 
 // JobSpec has the main fields of a job's stored specification. Secret params are never returned.
@@ -90,6 +92,8 @@ type RunInfo struct {
 	Parks          int     // How many executions ended with a wait. They count as neither retries nor reclaims.
 	HasCheckpoints bool    `json:"has_checkpoints"` // Whether the run has checkpoints or unread signals.
 	OutcomeUnknown bool    `json:"outcome_unknown"` // Whether the execution of an at-most-once run was lost or interrupted.
+
+	FailureHandlerJobID string `json:"failure_handler_job_id"` // The job that the cluster has created because the run failed.
 }
 
 // UnmarshalJSON reads a Run of the HTTP API.

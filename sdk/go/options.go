@@ -79,6 +79,11 @@ type Options struct {
 	// AtMostOnce gives each run at most one execution. If that is lost or interrupted, the run becomes DEAD with
 	// [RunInfo.OutcomeUnknown]. The job can neither have retries nor wait. Steps and shards inherit the option.
 	AtMostOnce bool
+	// FailureHandler is the kind of the job that the cluster creates when a run fails for good, even with a crashed worker.
+	// [AddFailureHandler] registers its function. Steps and shards get none.
+	FailureHandler string
+	// ReclaimsMax is how often a run may lose its TaskTracker and start again, from 0 to 1,000. It can only lower the cluster's limit.
+	ReclaimsMax *int
 
 	// Gate limits the concurrency, rate or order of runs. An empty &Gate{} removes the default gate.
 	Gate *Gate
@@ -253,7 +258,7 @@ func (o Options) encode() (object, error) {
 		set("need_feedback", o.FeedbackGroup != "").set("submit_node_group", cmp.Or(o.FeedbackGroup, o.SubmitterGroup)).
 		set("description", o.Description).set("owner", o.Owner).set("tags", o.Tags).set("on_demand", o.OnDemand).
 		set("at_most_once", o.AtMostOnce).set("secret_payload", o.SecretPayload || o.Workflow.hasSecretStep()).
-		set("close_failures", o.CloseFailures)
+		set("close_failures", o.CloseFailures).set("failure_handler", o.FailureHandler).set("reclaims_max", o.ReclaimsMax)
 	cron := CronSchedule{DST: o.DST, Calendar: o.Calendar, Shift: o.Shift}
 	if o.Cron != nil {
 		cron.Cron = *o.Cron

@@ -23,7 +23,8 @@ type pollRequest struct {
 	ExcludesCommands    bool `json:"excludes_commands,omitempty"`
 	FixedIdentity       bool `json:"fixed_identity,omitempty"`
 
-	SecretKinds []string `json:"secret_kinds,omitempty"`
+	SecretKinds         []string `json:"secret_kinds,omitempty"`
+	FailureHandlerKinds []string `json:"failure_handler_kinds,omitempty"`
 
 	HeartbeatOnly bool     `json:"heartbeat_only,omitempty"`
 	NoWait        bool     `json:"no_wait,omitempty"`

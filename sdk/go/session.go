@@ -288,6 +288,8 @@ func (s *session) describe(number int) pollRequest {
 	request := pollRequest{Who: s.who, Number: number, Capacity: max(t.Slots, 1), Kinds: []string{}, Labels: t.Labels, SecretKinds: t.secretKinds}
 	if t.Fallback == nil {
 		request.Kinds = sortedKeys(t.Handlers)
+	} else {
+		request.FailureHandlerKinds = t.failureHandlerKinds
 	}
 	request.ContinuesAtMostOnce, request.FixedIdentity = true, t.Identity != t.generatedIdentity
 	request.ExcludesCommands = len(request.Kinds) == 0 && t.Handlers[commandKind] == nil

@@ -84,6 +84,8 @@ type TaskTracker struct {
 	generatedIdentity string
 	// secretKinds holds the kinds whose definitions have a secret payload.
 	secretKinds []string
+	// failureHandlerKinds holds the kinds that a TaskTracker with a Fallback gets only if it names them.
+	failureHandlerKinds []string
 	// definedGroups holds the node group of each definition that names one, by kind.
 	definedGroups map[string]string
 }

@@ -4,7 +4,7 @@
 # `check.sh --quick` runs the QUICK_TESTS.
 set -euo pipefail
 cd "$(dirname "$0")"
-QUICK_TESTS=(admin arguments batching checkpoints client error-origin failures package run-job stops values)
+QUICK_TESTS=(admin arguments batching checkpoints client endings error-origin failures package run-job stops values)
 if [ "${1:-}" = --quick ]; then set -- "${QUICK_TESTS[@]}"; fi
 # shellcheck source=sdk/typescript/tools.sh
 . ./tools.sh
@@ -42,10 +42,8 @@ ln -s "$sdk/node_modules" node_modules
 awk '/^```ts$/ { getline; file = "guide/" ($0 ~ /^\/\/ [a-z]+\.ts$/ ? $2 : "block" ++count ".ts") } /^```/ { file = "" } file { print > file }' \
     "$sdk/README.md" "$sdk"/docs/*.md
 compile --skipLibCheck
-tests=(node tests/run.js "$@")
-if [[ $# == 0 || " $* " == *" recipes "* ]]; then tests=("$sdk/../../scripts/test/with-postgres.sh" "${tests[@]}"); fi
 if [[ $# == 0 || " $* " == *" sentry "* ]]; then sentry=$(install_packages @sentry/node@11.31.0); fi
-SENTRY_MODULES=${sentry:-} SDK_DIRECTORY=$sdk PROJECTS_DIRECTORY=$work "${tests[@]}"
+SENTRY_MODULES=${sentry:-} SDK_DIRECTORY=$sdk PROJECTS_DIRECTORY=$work node tests/run.js "$@"
 
 if [ $# = 0 ]; then
     "$sdk/reference.sh" "$work/reference"

@@ -74,7 +74,8 @@ class Session:
             update = self.poll()
 
     def poll(self) -> Json:
-        traits = {name: self.hello.get(name) for name in ("continues_at_most_once", "excludes_commands", "fixed_identity", "secret_kinds")}
+        names = ("continues_at_most_once", "excludes_commands", "fixed_identity", "secret_kinds", "failure_handler_kinds")
+        traits = {name: self.hello.get(name) for name in names}
         return self.call("poll", {"capacity": self.hello["capacity"], "kinds": self.hello.get("kinds", []), "running": sorted(self.held),
                                   "draining": self.draining, "process_number": self.hello.get("process_number"), **traits})
 

@@ -162,8 +162,10 @@ class Trackers:
         if request.get("draining") or session.drain:
             return [job for job in self.jobs.all.values() if job.is_ready() and job.spec.get("misrouted")]
         kinds, group = request.get("kinds", []), request.get("node_group")
+        handlers = request.get("failure_handler_kinds") or []
         eligible = [job for job in self.jobs.all.values() if job.is_ready() and job.spec.get("node_group") == group
-                and not job.spec.get("carried_late") and (not kinds or job.spec.get("kind") in kinds or job.spec.get("misrouted"))]
+                and not job.spec.get("carried_late")
+                and (job.spec.get("kind") in [*kinds, *handlers] or job.spec.get("misrouted") or not (kinds or "failure" in job.spec))]
         return eligible[: max(0, request.get("capacity", 1) - len(held))]
 
     def pushes(self, request: Json) -> list[Json]:
@@ -243,6 +245,6 @@ def push(job: Job, execution: Execution) -> Json:
         "payload": job.payload, "params": spec.get("params", {}), "attempt": job.attempt, "retries": job.retries,
         "reclaims": job.attempt - 1 - job.retries, "planned_time": "2031-04-05T06:07:08.009Z", "due_time": "2031-04-05T06:07:08.009Z",
         "term": 1, "retries_left": spec.get("retries_left", 0),
-        **{name: spec[name] for name in ("run_timeout", "trace", "parent", "at_most_once") if name in spec},
+        **{name: spec[name] for name in ("run_timeout", "trace", "parent", "at_most_once", "failure") if name in spec},
         **({"has_checkpoints": True} if spec.get("checkpoints") else {}),
     }

@@ -21,8 +21,8 @@ from proxy.injector import Injection, Injector
 from proxy.link import Link
 from proxy.listener import Listener
 from python_kit import FakeDns, log_tail, read_log
-from scripted.cluster import CONNECTION_CALLS, Cluster
-from scripted.values import milliseconds
+from scripted.cluster import CONNECTION_CALLS, Cluster, normalise
+from scripted.values import milliseconds, parse_request
 
 from .case import Case, Part
 from .driver import Driver, Json, Sdk
@@ -367,6 +367,11 @@ class Runner:
         for key in range(keys):
             if (found := [index for index in indexes if index % keys == key]) != list(range(key, count, keys)):
                 raise Violation(f"the jobs of key {key} were accepted as {found}")
+
+    def do_expect_row(self, text: str, fields: Json) -> None:
+        """An outbox row must be a body of `POST /v1/jobs` that matches the pattern."""
+        if match(fields, normalise(parse_request(text, ("payload",))), self.variables) is None:
+            raise Violation(f"the row is {text}")
 
     def do_expect_in_excerpt(self, text: str, error: str) -> None:
         if text.encode() not in error.encode()[:ERROR_EXCERPT_BYTES]:

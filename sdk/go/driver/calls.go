@@ -12,23 +12,25 @@ import (
 type job struct {
 	Kind, Cron, Traceparent string
 
-	Params        map[string]string
-	Priority      *int
-	Delay         duration
-	TaskID        string              `json:"task_id"`
-	NodeGroup     string              `json:"node_group"`
-	Payload       []byte              `json:"payload_base64"`
-	MaxRetries    *int                `json:"max_retries"`
-	RetryDelay    duration            `json:"retry_delay"`
-	FeedbackGroup string              `json:"feedback_group"`
-	OnConflict    raftsman.OnConflict `json:"on_conflict"`
-	AtMostOnce    bool                `json:"at_most_once"`
-	FixedDelay    bool                `json:"fixed_delay"`
-	CountRuns     *bool               `json:"count_runs"`
-	SecretPayload bool                `json:"secret_payload"`
-	TimeZone      string              `json:"time_zone"`
-	Every         duration
-	Gate          *struct {
+	Params         map[string]string
+	Priority       *int
+	Delay          duration
+	TaskID         string              `json:"task_id"`
+	NodeGroup      string              `json:"node_group"`
+	Payload        []byte              `json:"payload_base64"`
+	MaxRetries     *int                `json:"max_retries"`
+	RetryDelay     duration            `json:"retry_delay"`
+	FeedbackGroup  string              `json:"feedback_group"`
+	OnConflict     raftsman.OnConflict `json:"on_conflict"`
+	AtMostOnce     bool                `json:"at_most_once"`
+	FixedDelay     bool                `json:"fixed_delay"`
+	CountRuns      *bool               `json:"count_runs"`
+	SecretPayload  bool                `json:"secret_payload"`
+	TimeZone       string              `json:"time_zone"`
+	FailureHandler string              `json:"failure_handler"`
+	ReclaimsMax    *int                `json:"reclaims_max"`
+	Every          duration
+	Gate           *struct {
 		Name, Key string
 		Breaker   *raftsman.Breaker
 	}
@@ -43,7 +45,7 @@ func (j job) request() raftsman.Request {
 		TaskID: j.TaskID, NodeGroup: j.NodeGroup, Params: j.Params, Priority: j.Priority, Delay: time.Duration(j.Delay),
 		MaxRetries: j.MaxRetries, Backoff: raftsman.Backoff{Fixed: time.Duration(j.RetryDelay)}, FeedbackGroup: j.FeedbackGroup,
 		OnConflict: j.OnConflict, Trace: raftsman.TraceContext{Traceparent: j.Traceparent}, AtMostOnce: j.AtMostOnce,
-		SecretPayload: j.SecretPayload,
+		SecretPayload: j.SecretPayload, FailureHandler: j.FailureHandler, ReclaimsMax: j.ReclaimsMax,
 	}
 	if gate := j.Gate; gate != nil {
 		options.Gate, options.GateKey = &raftsman.Gate{Name: gate.Name, Limits: &raftsman.GateLimits{Breaker: gate.Breaker}}, gate.Key
@@ -103,6 +105,9 @@ func (d *driver) call(ctx context.Context, line command) (object, error) {
 			return nil, err
 		}
 		return submitted(handle.Submission), nil
+	case "outbox_json":
+		text, err := d.client.OutboxJSON(ctx, line.Job.request())
+		return object{"json": text}, err
 	case "submit_many":
 		var requests []raftsman.Request
 		for _, job := range line.Jobs {

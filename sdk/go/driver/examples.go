@@ -40,7 +40,7 @@ func exampleOptions(nodeGroup string) map[string]r.Options {
 			Labels: map[string]string{"zone": "a"}, StickyKey: "ann", MaySpawn: spawnable, Gate: limitedGate, GateKey: "ann",
 		},
 		"delay":     {Delay: time.Hour, MaxRetries: new(2), Backoff: exponential, Gate: orderedGate},
-		"manual":    {OnDemand: true},
+		"manual":    {OnDemand: true, FailureHandler: "example.failed", ReclaimsMax: new(1)},
 		"timed":     {RunAt: tomorrow, SecretPayload: true},
 		"debounced": {Debounce: &r.Debounce{Delay: time.Minute, MaxWait: time.Hour}},
 		"cron": {

@@ -68,6 +68,7 @@ type command struct {
 	AllowRepeat                           bool     `json:"allow_repeat"`
 	AtMostOnce                            bool     `json:"at_most_once"`
 	SecretPayload                         bool     `json:"secret_payload"`
+	FailureHandlers                       []string `json:"failure_handlers"`
 	EnforceAtMostOnce                     *bool    `json:"enforce_at_most_once"`
 }
 
@@ -102,7 +103,7 @@ func (d *driver) dispatch(line command) {
 	switch line.Do {
 	case "client": // An HTTP client has no identity.
 	case "submit", "submit_many", "submit_burst", "submit_examples", "submit_typed", "result", "result_typed", "cancel", "terminate",
-		"signal", "checkpoints", "retry", "run", "call":
+		"signal", "checkpoints", "retry", "run", "call", "outbox_json":
 		go d.respond(line)
 	case "tasktracker":
 		d.startTrackers(line)
@@ -198,6 +199,14 @@ func (d *driver) newTracker(line command) *raftsman.TaskTracker {
 	for _, kind := range line.Kinds {
 		raftsman.AddWorker(tracker, raftsman.Define[[]byte, []byte](kind, raftsman.Options{AtMostOnce: line.AtMostOnce, SecretPayload: line.SecretPayload}), d.work)
 	}
+	for _, kind := range line.FailureHandlers {
+		defaults := raftsman.Options{AtMostOnce: line.AtMostOnce, SecretPayload: line.SecretPayload, FailureHandler: kind + ".failed"}
+		raftsman.AddFailureHandler(tracker, raftsman.Define[[]byte, []byte](kind, defaults),
+			func(ctx context.Context, job *raftsman.Execution, payload []byte, _ raftsman.RunFailure) error {
+				_, err := d.work(ctx, job, payload)
+				return err
+			})
+	}
 	if len(line.Kinds) == 0 {
 		tracker.Fallback = raftsman.Define[[]byte, []byte]("").Handler(d.work)
 	}
@@ -225,6 +234,10 @@ func (d *driver) work(ctx context.Context, job *raftsman.Execution, payload []by
 	}
 	if trace := raftsman.TraceFrom(ctx); trace.Traceparent != "" {
 		began["traceparent"] = trace.Traceparent
+	}
+	if failure := job.Failure; failure != nil {
+		began["failure"] = object{"run_id": failure.RunID, "job_id": failure.JobID, "task_id": failure.TaskID, "kind": failure.Kind,
+			"cause": failure.Cause, "error": failure.Error, "outcome_unknown": failure.OutcomeUnknown}
 	}
 	d.emit(began)
 	var stopped <-chan struct{}

@@ -3,7 +3,6 @@ module github.com/raftsman/raftsman/sdk/go/recipes
 go 1.27
 
 require (
-	github.com/lib/pq v1.12.3
 	github.com/raftsman/raftsman/sdk/go v0.0.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0

@@ -1,3 +1,4 @@
+// Package recipes has code to copy into an application. It is a separate module, so that the SDK itself has no dependencies.
 package recipes
 
 import (

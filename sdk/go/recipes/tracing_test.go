@@ -3,6 +3,7 @@ package recipes
 import (
 	"context"
 	"testing"
+	"time"
 
 	raftsman "github.com/raftsman/raftsman/sdk/go"
 	"github.com/raftsman/raftsman/sdk/go/raftsmantest"
@@ -11,7 +12,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 )
 
-func testTracing(t *testing.T, cluster *raftsmantest.Cluster) {
+func TestTracing(t *testing.T) {
+	cluster := raftsmantest.NewCluster(t)
 	recorder := tracetest.NewSpanRecorder()
 	tracer := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer("test")
 	client := cluster.Client(t, InjectTrace)
@@ -26,7 +28,9 @@ func testTracing(t *testing.T, cluster *raftsmantest.Cluster) {
 	})
 	raftsmantest.Start(t, tracker)
 
-	ctx, root := tracer.Start(testContext(t), "request")
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	ctx, root := tracer.Start(ctx, "request")
 	_, err := countdown.Run(ctx, client, 1)
 	root.End()
 	spans := recorder.Ended()

@@ -68,7 +68,7 @@
       <artifactId>spring-tx</artifactId>
       <optional>true</optional>
     </dependency>
-    <!-- GuideTest compiles the guide's outbox. -->
+    <!-- GuideTest compiles the guide's beans. -->
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-jdbc</artifactId>

@@ -12,6 +12,7 @@ import {
   type JobOptions,
   Later,
   prepareJob,
+  type RunFailure,
   type SubmittedJob,
   step,
   Worker,
@@ -32,8 +33,8 @@ let latestWorker: Worker;
 
 const write = (line: object) => process.stdout.write(`${JSON.stringify(line)}\n`);
 const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64");
-const rawJob = (kind: string, atMostOnce?: boolean, secretPayload?: boolean) =>
-  defineJob(kind, { payloadCodec: bytesCodec, resultCodec: bytesCodec, atMostOnce, secretPayload });
+const rawJob = (kind: string, atMostOnce?: boolean, secretPayload?: boolean, failureHandler?: string) =>
+  defineJob(kind, { payloadCodec: bytesCodec, resultCodec: bytesCodec, atMostOnce, secretPayload, failureHandler });
 
 function toError(error: unknown): object {
   if (!(error instanceof CallError)) return { error: { message: String(error) } };
@@ -62,6 +63,8 @@ function toArguments(job: Command) {
     gateKey: job.gate?.key,
     every: job.every && { interval: job.every, fixedDelay: job.fixed_delay, countRuns: job.count_runs },
     atMostOnce: job.at_most_once,
+    failureHandler: job.failure_handler,
+    reclaimsMax: job.reclaims_max,
     steps: job.steps?.map(({ name, kind, signal, at_most_once }: Command) =>
       step(name, kind ? rawJob(kind) : null, { signal, atMostOnce: at_most_once }),
     ),
@@ -107,6 +110,7 @@ const calls: Record<string, (command: Command) => Promise<object>> = {
     const prepared = jobs.map((job: Command) => prepareJob(...toArguments(job)));
     return { jobs: (await client.submitMany(prepared, { requestTimeout: timeout })).map(submitted) };
   },
+  outbox_json: async ({ job }) => ({ json: await client.outboxJson(...toArguments(job)) }),
   async submit_examples({ node_group }) {
     await submitExamples(client, node_group);
     return {};
@@ -143,7 +147,7 @@ const calls: Record<string, (command: Command) => Promise<object>> = {
 };
 
 /** A job function that follows the suite's commands, even after it has been asked to stop. */
-function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
+function work(job: JobContext<Uint8Array>, failure?: RunFailure): Promise<Uint8Array> {
   const execution = String(job.fencingToken);
   runningJobs.set(execution, job);
   const details = { run_id: job.runId, task_id: job.taskId, kind: job.kind, params: job.params, attempt: job.attempt };
@@ -156,6 +160,13 @@ function work(job: JobContext<Uint8Array>): Promise<Uint8Array> {
     retries_left: job.retriesLeft,
     payload_base64: base64(job.payload),
     traceparent: job.trace?.traceparent,
+    failure: failure && {
+      ...failure,
+      run_id: failure.runId,
+      job_id: failure.jobId,
+      task_id: failure.taskId,
+      outcome_unknown: failure.outcomeUnknown,
+    },
   });
   if (!job.params.unwatched) {
     const { signal } = job;
@@ -204,6 +215,8 @@ async function runWorker(command: Command): Promise<void> {
   for (const schedule of command.schedules ?? []) addSchedule(worker, schedule);
   if (command.typed) serveTypedJobs(worker, write);
   else for (const kind of command.kinds) worker.handle(rawJob(kind, command.at_most_once, command.secret_payload), work);
+  for (const kind of command.failure_handlers ?? [])
+    worker.handleFailure(rawJob(kind, command.at_most_once, command.secret_payload, `${kind}.failed`), work);
   const workers = [worker];
   if (command.also) {
     const second = new Worker({

@@ -34,6 +34,8 @@ export async function submitExamples(client: JobClient, nodeGroup: string): Prom
       ...{ taskId: "plain", onConflict: "REPLACE", params: { a: "b" }, secretParams: { password: "example" }, priority: 5 },
       ...{
         retries: 3,
+        failureHandler: "example.failed",
+        reclaimsMax: 1,
         backoff: "10s",
         timeout: "1m",
         startDeadline: "1h",

@@ -44,6 +44,8 @@ const JOB_ENCODERS: Encoders<JobOptions> = {
   timeout: (timeout) => ({ run_timeout: duration(timeout) }),
   startDeadline: (deadline) => ({ start_deadline: duration(deadline) }),
   atMostOnce: (at_most_once) => (at_most_once ? { at_most_once } : {}),
+  failureHandler: (failure_handler) => ({ failure_handler }),
+  reclaimsMax: (reclaims_max) => ({ reclaims_max }),
   gate(gate) {
     // Without the explicit null, an update would declare this gate with the limits of the job's previous gate.
     if (typeof gate === "string") return { gate: { name: gate, limits: null } };

@@ -34,6 +34,7 @@ export type {
   Page,
   ParkedWait,
   Progress,
+  RunFailure,
   RunInfo,
   StepStatus,
   UnreadSignal,
@@ -68,7 +69,7 @@ export {
 } from "./steps.js";
 export type { Duration } from "./time.js";
 export type { CheckpointOptions, CleanupOptions, RaceOptions, ReceiveOptions } from "./worker/checkpoints.js";
-export { currentJob, type JobContext, type JobHandler, type StepInput } from "./worker/context.js";
+export { currentJob, type FailureHandler, type JobContext, type JobHandler, type StepInput } from "./worker/context.js";
 export type { FailureHook, JobFailure } from "./worker/failures.js";
 export { type Health, healthHandler } from "./worker/health.js";
 export type { Action } from "./worker/protocol.js";

@@ -63,6 +63,13 @@ export interface JobOptions {
    * neither have retries nor wait. Steps and shards inherit the option.
    */
   atMostOnce?: boolean;
+  /**
+   * The kind of the job that the cluster creates when a run fails for good, even with a crashed worker. `Worker.handleFailure`
+   * registers its function. Steps and shards get none.
+   */
+  failureHandler?: string;
+  /** How often a run may lose its worker and start again, from 0 to 1,000. It can only lower the cluster's limit. */
+  reclaimsMax?: number;
 
   /** The name of an existing gate, or a name with limits, which declares the gate. */
   gate?: string | (GateLimits & { name: string });

@@ -64,7 +64,7 @@ it("TLS and tokens on a real JobTracker", async (t) => {
       await until(() => worker.healthy);
     });
 
-    await t.test("a submitter token can look up a task id, as the outbox recipe does", async (t) => {
+    await t.test("a submitter token can look up a task id", async (t) => {
       const { client } = fixture(t, { ...secure, token });
       const job = await client.submit(task, undefined, { taskId: "row", delay: "1h" });
       assert.equal((await client.task("row")).id, job.id);

@@ -80,6 +80,8 @@ export const JOB_CHECKS: is.Checks<JobOptions> = is.allNullable({
   timeout: is.duration,
   startDeadline: is.duration,
   atMostOnce: is.boolean,
+  failureHandler: is.string,
+  reclaimsMax: is.integer,
   gate: is.objectOf({ name: is.string, ...GATE_CHECKS }, is.string),
   gateKey: is.string,
   debounce: is.objectOf({ delay: is.duration, maxWait: is.duration }, is.duration),

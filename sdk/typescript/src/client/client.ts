@@ -162,6 +162,17 @@ export class JobClient {
     return results.map((result, index) => (result instanceof Error ? result : this.#submitted(jobs[index]?.definition ?? UNTYPED, result)));
   }
 
+  /**
+   * Returns the job as the text for the column `job` of the table `raftsman_outbox`, without contacting the cluster. The job passes
+   * through the middleware, which gets an empty job id.
+   */
+  async outboxJson<Payload, Result, Input>(
+    definition: JobDefinition<Payload, Result, Input>,
+    ...given: PayloadArguments<NoInfer<Input>, JobOptions>
+  ): Promise<string> {
+    return this.#submitter.toJson(prepareJob(definition, ...given));
+  }
+
   /** Returns a handle for a job id, such as `42.0`, without contacting the cluster. A definition gives it types. */
   job<Payload = unknown, Result = unknown, Input = Payload>(
     jobId: string,

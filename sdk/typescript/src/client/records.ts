@@ -28,6 +28,8 @@ export interface JobInfo {
   cancelRequested?: boolean;
   /** Set for the child of a workflow. */
   parent?: { rootRunId: string; runId: string; step: string; index: number };
+  /** Set for a failure handler. */
+  failure?: RunFailure;
   /** The active run, or otherwise the last one. */
   run?: RunInfo;
   /** The latest progress of `run`, if it has reported any. */
@@ -36,6 +38,20 @@ export interface JobInfo {
   whyWaiting?: string;
   /** Why the job is not running. `gate` is set if a gate holds it back. */
   waiting?: { reason: string; gate?: { name: string; key: string; code: string; runIds: string[] } };
+}
+
+/** The failed run for which the cluster has created a failure handler. */
+export interface RunFailure {
+  runId: string;
+  jobId: string;
+  taskId: string;
+  kind: string;
+  plannedTime?: Date;
+  /** A newer cluster can have further causes. */
+  cause: "FAILED" | "RETRIES_EXHAUSTED" | "WORKER_LOST" | "TIMED_OUT" | "TERMINATED" | "START_DEADLINE" | "STEP_FAILED" | (string & {});
+  error: string;
+  /** Whether the work may have happened. */
+  outcomeUnknown: boolean;
 }
 
 /** What a job has reported with `JobContext.progress`. */
@@ -75,6 +91,8 @@ export interface RunInfo {
   hasCheckpoints?: boolean;
   /** Whether the execution of an at-most-once run was lost or interrupted. Its work may or may not have happened. */
   outcomeUnknown?: boolean;
+  /** The job that the cluster has created because the run failed. */
+  failureHandlerJobId?: string;
   /** `execution` is the attempt's fencing token in decimal. */
   attempts?: { execution: string; tasktracker: string; action?: string; error?: string; startTime?: Date; endTime?: Date }[];
 }

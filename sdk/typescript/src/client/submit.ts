@@ -74,6 +74,17 @@ export class Submitter {
     return { ...(await this.#track(this.#throughMiddleware(job, call.requestId, send), call, reservation)), ...details };
   }
 
+  /** Returns the body that a submit would send. */
+  async toJson(job: PreparedJob): Promise<string> {
+    const bodies: string[] = [];
+    await this.#throughMiddleware(job, undefined, async (fields) => {
+      bodies.push(JSON.stringify(fields));
+      return { jobId: "", outcome: "ACCEPTED", revision: 0, unchanged: false };
+    });
+    if (bodies.length !== 1) throw new Error(`submit middleware called next() ${bodies.length} times; an outbox row needs exactly one job`);
+    return bodies[0] as string;
+  }
+
   /** Waits for the outcomes of the submits that have started. */
   async flush(): Promise<void> {
     await Promise.allSettled(this.#pending);

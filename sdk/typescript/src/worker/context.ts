@@ -3,7 +3,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { checkCodec } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
-import type { JobState, LogLevel } from "../client/records.js";
+import type { JobState, LogLevel, RunFailure } from "../client/records.js";
 import { type Codec, isTruncated, TRUNCATED, ValueType } from "../codecs.js";
 import { type Failed, InvalidValueError, type Parked, textOf } from "../errors.js";
 import { toRecord } from "../http/json.js";
@@ -21,6 +21,9 @@ import { Stops } from "./stops.js";
 
 /** A job's function. It returns the result or further steps. An exception is retried; see also `Failed` and `Later`. */
 export type JobHandler<Payload, Result> = (job: JobContext<Payload>) => Result | Continuation | Promise<Result | Continuation>;
+
+/** The function of a failure handler. `job` is the handler's own job, which has the payload and the params of the failed run. */
+export type FailureHandler<Payload> = (job: JobContext<Payload>, failure: RunFailure) => unknown;
 
 /** The outcome of one child of a preceding step. */
 export interface StepInput<Result = unknown> {

@@ -25,6 +25,7 @@ export interface Runner {
   /** The worker's setting, which the definition can override. */
   retryUndecodable?: boolean;
   enforceAtMostOnce?: boolean;
+  isFailureHandler?: boolean;
 }
 
 export interface Environment {
@@ -88,6 +89,8 @@ export async function execute(runner: Runner, scope: ExecutionScope): Promise<Co
   const { signal, channel, limits } = environment;
   let context: JobContext | undefined;
   try {
+    if (runner.isFailureHandler && !push.failure)
+      throw new Failed(`kind ${push.kind} is a failure handler, but this job was submitted directly`);
     const [data, contentType] = [bytes(push.payload, push.payload_base64), push.content_type || bytesCodec.contentType];
     const payloadType = push.secret_payload ? definition.payloadType.asSecret() : definition.payloadType;
     const decoding = push.parent?.step ? payloadType.decodeForStep(data, contentType) : payloadType.decode(data, contentType);

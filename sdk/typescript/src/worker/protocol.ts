@@ -28,6 +28,7 @@ export interface Push {
   checkpoint_scope?: string;
   retries_left?: number;
   secret_payload?: boolean;
+  failure?: object;
 }
 
 export interface Outcome {

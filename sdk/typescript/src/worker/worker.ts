@@ -1,21 +1,23 @@
 /** The Worker, which is the SDK's TaskTracker: its handlers, schedules and lifecycle. */
 
 import { EventEmitter } from "node:events";
-import { checkDefinition, JOB_CHECKS } from "../checks/jobs.js";
+import { checkDefinition, checkHandler, JOB_CHECKS } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
 import { JobClient } from "../client/client.js";
+import type { RunFailure } from "../client/records.js";
 import type { PreparedJob } from "../client/submit.js";
-import type { AnyJobDefinition, JobDefinition } from "../definition.js";
+import { type AnyJobDefinition, defineJob, type JobDefinition } from "../definition.js";
 import { invalidArgument, messageOf, Parked } from "../errors.js";
 import { CONNECTION_CHECKS, type ConnectionOptions } from "../http/access.js";
+import { toRecord } from "../http/json.js";
 import { Transport } from "../http/transport.js";
 import { Log, type Logger } from "../logger.js";
 import { checkCloseOptions, DRAIN_TIMEOUT_MS, generateIdentity, newMember } from "../member.js";
 import type { ExecutionMiddleware } from "../middleware.js";
-import { type JobOptions, withDefaults } from "../options.js";
+import { hasSecretSteps, type JobOptions, withDefaults } from "../options.js";
 import { type Duration, milliseconds, onAbort } from "../time.js";
 import { describe } from "./causes.js";
-import type { JobContext, JobHandler } from "./context.js";
+import type { FailureHandler, JobContext, JobHandler } from "./context.js";
 import type { Completion, ExecutionScope, Runner } from "./execute.js";
 import { FailStore } from "./fail-store.js";
 import { type FailureHook, Failures } from "./failures.js";
@@ -207,6 +209,32 @@ export class Worker extends EventEmitter<WorkerEvents> {
     return this.#addRunner(definition, this.#children.handler(definition, module));
   }
 
+  /**
+   * Registers the function that runs when a job of the definition has failed for good. The definition must have `failureHandler`, so that
+   * every submitter names it. An exception is retried.
+   *
+   * ```ts
+   * worker.handleFailure(upload, (job, failure) => markFailed(job.payload.id, failure.error));
+   * ```
+   */
+  handleFailure<Payload, Result, Input>(
+    definition: JobDefinition<Payload, Result, Input>,
+    handler: FailureHandler<NoInfer<Payload>>,
+  ): this {
+    this.#requireUnstarted("handleFailure");
+    checkDefinition(definition, "definition");
+    checkHandler(handler, "handler");
+    const { kind, payloadType, retryUndecodable } = definition;
+    const { failureHandler, nodeGroup } = definition.defaults;
+    if (!failureHandler)
+      throw invalidArgument("definition", `"${kind}" names no failure handler; add failureHandler: "${kind}.failed" to it`);
+    const defaults = { nodeGroup, secretPayload: definition.defaults.secretPayload || hasSecretSteps(definition.defaults) };
+    const run: Runner["handler"] = async (job, push) => {
+      await handler(job as JobContext<Payload>, toRecord<RunFailure>({ error: "", outcome_unknown: false, ...push.failure }));
+    };
+    return this.#addRunner({ ...defineJob(failureHandler), defaults, payloadType, retryUndecodable }, run, { isFailureHandler: true });
+  }
+
   /** Declares a periodic job, which `start` creates or replaces. `name` is its task id, so it must stay the same across releases. */
   schedule<Payload, Result, Input>(
     name: string,
@@ -282,11 +310,11 @@ export class Worker extends EventEmitter<WorkerEvents> {
     this.#log.write("error", `an event listener failed: ${describe(error)}`);
   }
 
-  #addRunner(definition: AnyJobDefinition, handler: Runner["handler"]): this {
+  #addRunner(definition: AnyJobDefinition, handler: Runner["handler"], role?: Pick<Runner, "isFailureHandler">): this {
     if (this.#runners.has(definition.kind))
       throw invalidArgument("kind", `"${definition.kind}" already has a handler; register each kind once`);
     const { middleware = [], retryUndecodable, enforceAtMostOnce = true } = this.#options;
-    this.#runners.set(definition.kind, { definition, handler, middleware, retryUndecodable, enforceAtMostOnce });
+    this.#runners.set(definition.kind, { definition, handler, middleware, retryUndecodable, enforceAtMostOnce, ...role });
     return this;
   }
 

@@ -111,6 +111,7 @@ final class Driver {
                         .build();
                 break;
             case "call":
+            case "outbox_json":
             case "submit":
             case "submit_burst":
             case "submit_typed":
@@ -200,6 +201,9 @@ final class Driver {
                     response.put("live", health.isLive());
                     response.put("ready", health.isReady());
                     response.put("reason", health.reason());
+                    break;
+                case "outbox_json":
+                    response.put("json", client.outboxJson(job(Json.object(line, "job"))));
                     break;
                 case "submit_typed":
                     response.putAll(submitTyped(TypedJobs.KINDS.get(line.get("kind")), line));
@@ -369,6 +373,10 @@ final class Driver {
                 return job.fixedDelay(Boolean.parseBoolean(value));
             case "at_most_once":
                 return job.atMostOnce(Boolean.parseBoolean(value));
+            case "failure_handler":
+                return job.failureHandler(value);
+            case "reclaims_max":
+                return job.reclaimsMax(Integer.parseInt(value));
             case "steps":
                 return job.steps(Json.objects(spec, field).stream().map(Driver::step).collect(Collectors.toList()));
             case "max_retries":
@@ -480,6 +488,13 @@ final class Driver {
         } else {
             builder.runner(this::execute);
         }
+        for (String kind : Json.strings(line, "failure_handlers")) {
+            JobDefinition<byte[], Result> definition = JobDefinition.of(kind, byte[].class, Result.class)
+                    .defaults(job -> job.failureHandler(kind + ".failed")
+                            .atMostOnce(Boolean.TRUE.equals(line.get("at_most_once")))
+                            .secretPayload(Boolean.TRUE.equals(line.get("secret_payload"))));
+            builder.failureHandler(definition, (payload, failure, job) -> execute(job, failure));
+        }
         return builder;
     }
 
@@ -513,6 +528,10 @@ final class Driver {
     }
 
     private Result execute(JobContext job) throws Exception {
+        return execute(job, null);
+    }
+
+    private Result execute(JobContext job, RunFailure failure) throws Exception {
         String execution = Long.toUnsignedString(job.fencingToken());
         running.put(execution, job);
         Map<String, Object> began = event("began");
@@ -528,6 +547,10 @@ final class Driver {
         job.retriesLeft().ifPresent(left -> began.put("retries_left", left));
         if (job.traceparent() != null) {
             began.put("traceparent", job.traceparent());
+        }
+        if (failure != null) {
+            began.put("failure", Map.of("run_id", failure.runId(), "job_id", failure.jobId(), "task_id", failure.taskId(), "kind", failure.kind(),
+                    "cause", failure.cause(), "error", failure.error(), "outcome_unknown", failure.isOutcomeUnknown()));
         }
         emit(began);
         Runnable onStop = () -> {

@@ -43,7 +43,7 @@ final class JobExamples {
                         .notifyReportOn(ReportOn.OUTPUT),
                 JOB.shards(2).parallel(1).tolerate(1),
                 JOB.repeat(HOUR).fixedDelay(true).countRuns(true).atMostOnce(true),
-                JOB.onDemand(),
+                JOB.onDemand().failureHandler("example.failed").reclaimsMax(1),
                 JOB.payload("hunter2").secretPayload(true),
                 JOB.autoShards(),
                 JOB.broadcast(),

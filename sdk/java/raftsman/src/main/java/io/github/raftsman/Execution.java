@@ -282,6 +282,11 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
                 && frame.getMethodName().equals("runInScope");
     }
 
+    /** Returns null unless the job is a failure handler. */
+    RunFailure runFailure() {
+        return push.get("failure") == null ? null : new RunFailure(Json.object(push, "failure"));
+    }
+
     /** Middleware can pass on a context of its own. Returns null if it has also left the job's thread. */
     static Execution behind(JobContext job) {
         JobContext context = job instanceof Execution ? job : JobScope.current();

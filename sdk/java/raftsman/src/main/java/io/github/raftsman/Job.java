@@ -45,7 +45,7 @@ public final class Job {
     }
 
     /**
-     * Restores a job that was stored with {@link #toJson}, for example in an outbox table.
+     * Restores a job that was stored with {@link #toJson}.
      *
      * @param json a job in the format of the HTTP API
      * @return the job
@@ -393,6 +393,26 @@ public final class Job {
      */
     public Job atMostOnce(boolean isAtMostOnce) {
         return with("at_most_once", isAtMostOnce);
+    }
+
+    /**
+     * Names the job that the cluster creates when a run fails for good; see {@link FailureHandler}. Default: none.
+     *
+     * @param kind the handler's kind, or null for none; steps and shards get no handler
+     * @return a modified copy
+     */
+    public Job failureHandler(String kind) {
+        return with("failure_handler", kind);
+    }
+
+    /**
+     * Sets how often a run may lose its TaskTracker and start again. It can only lower the cluster's limit.
+     *
+     * @param reclaims 0 to 1,000; steps and shards inherit this
+     * @return a modified copy
+     */
+    public Job reclaimsMax(int reclaims) {
+        return with("reclaims_max", reclaims);
     }
 
     /**

@@ -159,7 +159,7 @@ public final class JobClient implements AutoCloseable {
     }
 
     /**
-     * Encodes a typed job without submitting it, for a batch or an outbox.
+     * Encodes a typed job without submitting it, for a batch.
      *
      * @param <P> the payload type
      * @param definition the job's definition
@@ -168,6 +168,52 @@ public final class JobClient implements AutoCloseable {
      */
     public <P> Job prepare(JobDefinition<P, ?> definition, P payload) {
         return withKindDefaults(definition.job(payload, payloads));
+    }
+
+    /**
+     * Returns a typed job as an outbox row; see {@link #outboxJson(Job)}.
+     *
+     * @param <P> the payload type
+     * @param definition the job's definition
+     * @param payload the payload, or null for {@code Void}
+     * @return the text for the column {@code job}
+     */
+    public <P> String outboxJson(JobDefinition<P, ?> definition, P payload) {
+        return outboxJson(definition, payload, UnaryOperator.identity());
+    }
+
+    /**
+     * Returns a typed job with options as an outbox row; see {@link #outboxJson(Job)}.
+     *
+     * @param <P> the payload type
+     * @param definition the job's definition
+     * @param payload the payload, or null for {@code Void}
+     * @param options a function that overrides the definition's defaults
+     * @return the text for the column {@code job}
+     */
+    public <P> String outboxJson(JobDefinition<P, ?> definition, P payload, UnaryOperator<Job> options) {
+        return outboxJson(options.apply(definition.job(payload, payloads)));
+    }
+
+    /**
+     * Returns a job as a row of the table {@code raftsman_outbox}, without contacting the cluster. The job gets the
+     * defaults of a submit, and passes through the middleware, which gets an empty job id.
+     *
+     * @param job the job
+     * @return the text for the column {@code job}
+     */
+    public String outboxJson(Job job) {
+        List<String> rows = new ArrayList<>();
+        pipeline.submitOne(job, changed -> {
+            checkSubmit(changed);
+            rows.add(changed.withDefaults(nodeGroup).toJson());
+            return toSubmittedJob(Collections.singletonMap("outcome", Outcome.ACCEPTED.name()), null);
+        });
+        if (rows.size() != 1) {
+            throw new SettingException(
+                    "the middleware passed on " + rows.size() + " jobs; an outbox row needs exactly one");
+        }
+        return rows.get(0);
     }
 
     Job withKindDefaults(Job job) {

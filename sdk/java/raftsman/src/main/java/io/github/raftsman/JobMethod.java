@@ -5,6 +5,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
+import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
@@ -16,10 +17,12 @@ import java.util.function.UnaryOperator;
  */
 public final class JobMethod {
     private static final int SPRING_CRON_FIELDS = 6;
+    private static final int KIND_CHARS_MAX = 64;
 
     final Method method;
     final List<String> kinds;
     final Decoding decoding;
+    final boolean isFailureHandler;
 
     private final List<JobCron> crons;
     private final UnaryOperator<String> placeholders;
@@ -33,6 +36,56 @@ public final class JobMethod {
         this.crons = new ArrayList<>(crons);
         this.placeholders = placeholders;
         this.options = withGate(optionsOf(item), item);
+        this.isFailureHandler = false;
+    }
+
+    private JobMethod(Method method, List<String> handlerKinds) {
+        this.method = method;
+        this.decoding = Decoding.DEFAULT;
+        this.kinds = handlerKinds;
+        this.crons = Collections.emptyList();
+        this.placeholders = UnaryOperator.identity();
+        this.options = Job.changes();
+        this.isFailureHandler = true;
+    }
+
+    /**
+     * Reads the annotation of a failure handler.
+     *
+     * @param method the method as its class declares it
+     * @param handler its annotation
+     * @return the description of the method
+     * @throws SettingException if the method is also a runner, or a handler's kind would be too long
+     */
+    public static JobMethod of(Method method, JobFailureHandler handler) {
+        if (method.isAnnotationPresent(JobRunnerItem.class) || method.getAnnotationsByType(JobCron.class).length > 0) {
+            throw new SettingException(method + " is both a runner and a failure handler; use two methods");
+        }
+        List<String> kinds = new ArrayList<>();
+        for (String handled : handler.value()) {
+            String kind = handled + JobFailureHandler.SUFFIX;
+            if (kind.length() > KIND_CHARS_MAX) {
+                throw new SettingException(method + " would have the kind " + kind + ", but a kind has at most "
+                        + KIND_CHARS_MAX + " characters; shorten the job's kind");
+            }
+            kinds.add(kind);
+        }
+        return new JobMethod(method, kinds);
+    }
+
+    /** Returns the job that names the handler of this kind. */
+    static Job handledJob(String handlerKind) {
+        return Job.of(handlerKind.substring(0, handlerKind.length() - JobFailureHandler.SUFFIX.length()))
+                .failureHandler(handlerKind);
+    }
+
+    /**
+     * Returns the kinds that the method executes.
+     *
+     * @return for a failure handler, its own kinds
+     */
+    public List<String> kinds() {
+        return Collections.unmodifiableList(kinds);
     }
 
     /**
@@ -65,9 +118,11 @@ public final class JobMethod {
         for (Method method : candidates) {
             JobRunnerItem item = method.getAnnotation(JobRunnerItem.class);
             List<JobCron> crons = Arrays.asList(method.getAnnotationsByType(JobCron.class));
+            JobFailureHandler handler = method.getAnnotation(JobFailureHandler.class);
             // Bridge and synthetic methods carry a copy of the original method's annotation, so skip them.
-            if ((item != null || !crons.isEmpty()) && !method.isBridge() && !method.isSynthetic()) {
-                JobMethod found = of(method, item, crons, UnaryOperator.identity());
+            if ((item != null || handler != null || !crons.isEmpty()) && !method.isBridge() && !method.isSynthetic()) {
+                JobMethod found =
+                        handler != null ? of(method, handler) : of(method, item, crons, UnaryOperator.identity());
                 found.kinds.removeIf(kind -> !taken.add(kind));
                 if (!found.kinds.isEmpty()) {
                     methods.add(found);
@@ -92,7 +147,7 @@ public final class JobMethod {
                 ? options.nodeGroup(nodeGroup)
                 : options;
         List<Job> defaults = new ArrayList<>();
-        kinds.forEach(kind -> defaults.add(template.kind(kind)));
+        kinds.forEach(kind -> defaults.add(isFailureHandler ? handledJob(kind) : template.kind(kind)));
         return defaults;
     }
 
@@ -102,7 +157,7 @@ public final class JobMethod {
      * @return true if it is typed, has a schedule or declares any default
      */
     public boolean isDeclarative() {
-        return !options.json().isEmpty() || !crons.isEmpty() || RunnerMethods.isTyped(method);
+        return isFailureHandler || !options.json().isEmpty() || !crons.isEmpty() || RunnerMethods.isTyped(method);
     }
 
     /** Returns the enabled schedules, each with its name as the task id. */
@@ -172,6 +227,7 @@ public final class JobMethod {
             changed = backoffMax == null ? changed.retryDelay(backoff) : changed.retryBackoff(backoff, backoffMax);
         }
         changed = item.atMostOnce() ? changed.atMostOnce(true) : changed;
+        changed = item.reclaimsMax() == -1 ? changed : changed.reclaimsMax(item.reclaimsMax());
         changed = item.secretPayload() ? changed.secretPayload(true) : changed;
         changed = timeout == null ? changed : changed.timeout(timeout);
         return nodeGroup.isEmpty() ? changed : changed.nodeGroup(nodeGroup);

@@ -21,6 +21,9 @@ final class JobRegistry {
     boolean enforcesAtMostOnce = true;
 
     private final Map<String, BiFunction<Payloads, Decoding, JobRunner>> runners = new LinkedHashMap<>();
+    /** For the kind of each failure handler, the job whose failures it handles. */
+    private final Map<String, Job> failureHandlers = new LinkedHashMap<>();
+
     private final Map<String, Schedule> schedules = new LinkedHashMap<>();
 
     void add(String kind, BiFunction<Payloads, Decoding, JobRunner> runner) {
@@ -43,11 +46,36 @@ final class JobRegistry {
         defaults.add(definition.template());
     }
 
+    @SuppressWarnings("unchecked") // The payload is decoded as the definition's type, which is P.
+    <P> void addFailureHandler(JobDefinition<P, ?> definition, FailureHandler<P> handler) {
+        String kind = Json.text(definition.template().json(), "failure_handler", "");
+        if (kind.isEmpty()) {
+            throw new SettingException("the definition of " + definition.kind() + " names no failure handler; add"
+                    + " defaults(job -> job.failureHandler(\"" + definition.kind() + JobFailureHandler.SUFFIX + "\"))");
+        }
+        TypedRunner<Object, Void> runner = (payload, job) -> {
+            handler.handle((P) payload, RunFailure.handledBy(job), job);
+            return null;
+        };
+        add(
+                kind,
+                (codec, options) -> new ConvertingRunner(
+                        definition.payloadType(),
+                        Void.class,
+                        runner,
+                        codec,
+                        options.combinedWith(definition.decoding())));
+        failureHandlers.put(kind, definition.template());
+    }
+
     void add(Object bean, Method invocable, JobMethod method) {
         BiFunction<Payloads, Decoding, JobRunner> runner = RunnerMethods.of(bean, method.method, invocable);
         method.kinds.forEach(
                 kind -> add(kind, (codec, options) -> runner.apply(codec, options.combinedWith(method.decoding))));
         method.defaults(null).forEach(defaults::add);
+        if (method.isFailureHandler) {
+            method.kinds.forEach(kind -> failureHandlers.put(kind, JobMethod.handledJob(kind)));
+        }
         method.schedules().forEach(this::schedule);
     }
 
@@ -80,8 +108,13 @@ final class JobRegistry {
     /** Returns the registered kinds whose defaults have a secret payload. */
     List<String> secretKinds() {
         List<String> kinds = new ArrayList<>(runners.keySet());
-        kinds.removeIf(kind -> !defaults.applyTo(Job.of(kind)).hasSecretPayload());
+        kinds.removeIf(kind -> !defaults.applyTo(failureHandlers.getOrDefault(kind, Job.of(kind)))
+                .hasSecretPayload());
         return kinds;
+    }
+
+    List<String> failureHandlerKinds() {
+        return new ArrayList<>(failureHandlers.keySet());
     }
 
     /** Returns the node group that the defaults of each registered kind name, if they name one. */
@@ -109,8 +142,16 @@ final class JobRegistry {
         return fallback == null ? null : wrap(fallback);
     }
 
-    /** The cluster restarts an at-most-once runner if the submitter did not know its defaults. */
+    /**
+     * A failure handler needs a failure. The cluster restarts an at-most-once runner if the submitter did not know its
+     * defaults.
+     */
     private JobRunner checked(String kind, JobRunner runner) {
+        if (failureHandlers.containsKey(kind)) {
+            return job -> RunFailure.handledBy(job) != null
+                    ? runner.run(job)
+                    : Result.failed("kind " + kind + " is a failure handler, but this job was submitted directly");
+        }
         if (!defaults.isAtMostOnce(kind)) {
             return runner;
         }

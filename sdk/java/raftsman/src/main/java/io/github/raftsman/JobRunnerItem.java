@@ -47,6 +47,13 @@ public @interface JobRunnerItem {
     boolean atMostOnce() default false;
 
     /**
+     * Returns the default of {@link Job#reclaimsMax}.
+     *
+     * @return 0 to 1,000, or -1 for no default
+     */
+    int reclaimsMax() default -1;
+
+    /**
      * Returns the default of {@link Job#secretPayload}. The TaskTracker declares it to the cluster, so it also applies
      * to the submits of a client that does not know it.
      *

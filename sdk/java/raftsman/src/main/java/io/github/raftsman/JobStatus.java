@@ -106,6 +106,15 @@ public final class JobStatus {
     }
 
     /**
+     * Returns the failed run, if this job is its failure handler.
+     *
+     * @return the failure, or null for any other job
+     */
+    public RunFailure failure() {
+        return stored.get("failure") == null ? null : new RunFailure(Json.object(stored, "failure"));
+    }
+
+    /**
      * Returns the complete status in the format of the HTTP API.
      *
      * @return a JSON object

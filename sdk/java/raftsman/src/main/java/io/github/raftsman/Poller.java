@@ -74,6 +74,9 @@ final class Poller {
 
         List<String> secretKinds();
 
+        /** Returns the kinds of the failure handlers that {@link #kinds} does not name. */
+        List<String> failureHandlerKinds();
+
         boolean isDraining();
 
         /** Called for each poll response. */
@@ -311,6 +314,9 @@ final class Poller {
         owner.traits().forEach(trait -> body.put(trait, true));
         if (!owner.secretKinds().isEmpty()) {
             body.put("secret_kinds", owner.secretKinds());
+        }
+        if (!owner.failureHandlerKinds().isEmpty()) {
+            body.put("failure_handler_kinds", owner.failureHandlerKinds());
         }
         body.put("running", executions.runningTokens());
         body.put("owed", executions.unacknowledgedTokens());

@@ -73,6 +73,15 @@ public final class RunStatus {
         return Boolean.TRUE.equals(json.get("outcome_unknown"));
     }
 
+    /**
+     * Returns the job that the cluster has created because the run failed.
+     *
+     * @return the job id of the failure handler, or an empty string if there is none
+     */
+    public String failureHandlerJobId() {
+        return Json.text(json, "failure_handler_job_id", "");
+    }
+
     @Override
     public String toString() {
         return Json.write(json);

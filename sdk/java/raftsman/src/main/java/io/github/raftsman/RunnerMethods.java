@@ -60,7 +60,7 @@ final class RunnerMethods {
     static Type payloadType(Method method) {
         List<Type> payloads = new ArrayList<>();
         for (Type parameter : method.getGenericParameterTypes()) {
-            if (parameter != JobContext.class && parameter != BizLogger.class) {
+            if (parameter != JobContext.class && parameter != BizLogger.class && parameter != RunFailure.class) {
                 payloads.add(Payloads.requireConcrete(parameter, method));
             }
         }
@@ -75,9 +75,7 @@ final class RunnerMethods {
             throws Exception {
         Object[] arguments = new Object[parameters.length];
         for (int i = 0; i < parameters.length; i++) {
-            arguments[i] = parameters[i] == JobContext.class
-                    ? job
-                    : parameters[i] == BizLogger.class ? job.bizLogger() : payload;
+            arguments[i] = argument(parameters[i], payload, job);
         }
         try {
             return method.invoke(bean, arguments);
@@ -90,6 +88,16 @@ final class RunnerMethods {
             }
             throw e;
         }
+    }
+
+    private static Object argument(Class<?> parameter, Object payload, JobContext job) {
+        if (parameter == JobContext.class) {
+            return job;
+        }
+        if (parameter == BizLogger.class) {
+            return job.bizLogger();
+        }
+        return parameter == RunFailure.class ? RunFailure.handledBy(job) : payload;
     }
 
     private static Result untypedResult(Object returned) {

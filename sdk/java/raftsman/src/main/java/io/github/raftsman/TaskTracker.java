@@ -279,6 +279,20 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
+         * Registers the function that runs when a job of a definition has failed for good.
+         *
+         * @param <P> the payload type
+         * @param definition a definition whose defaults have {@link Job#failureHandler}, so that every submitter names it
+         * @param handler called concurrently for the failed runs
+         * @return this builder
+         * @throws SettingException if the definition names no handler, or that kind already has a runner
+         */
+        public <P> Builder failureHandler(JobDefinition<P, ?> definition, FailureHandler<P> handler) {
+            registry.addFailureHandler(definition, Objects.requireNonNull(handler, "handler"));
+            return this;
+        }
+
+        /**
          * Registers a fallback runner for all kinds that have no runner of their own. Default: none, so the TaskTracker
          * receives only the registered kinds.
          *

@@ -48,6 +48,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     private final TaskTracker.Builder config;
     private final Map<String, JobRunner> runners;
     private final List<String> secretKinds;
+    private final List<String> failureHandlerKinds;
     private final JobRunner fallbackRunner;
     private final String identity;
     private final Map<String, String> labels;
@@ -87,6 +88,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     private TaskTrackerSession(TaskTracker.Builder config, String name, int concurrency) {
         this.runners = config.registry.buildRunners();
         this.secretKinds = config.registry.secretKinds();
+        this.failureHandlerKinds = config.registry.failureHandlerKinds();
         this.fallbackRunner = config.registry.buildFallback();
         this.config = config;
         this.labels = Collections.unmodifiableMap(new LinkedHashMap<>(config.labels));
@@ -461,6 +463,11 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     @Override
     public List<String> secretKinds() {
         return secretKinds;
+    }
+
+    @Override
+    public List<String> failureHandlerKinds() {
+        return fallbackRunner != null ? failureHandlerKinds : Collections.emptyList();
     }
 
     @Override

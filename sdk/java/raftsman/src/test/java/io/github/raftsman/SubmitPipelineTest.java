@@ -11,6 +11,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
+import java.util.function.Function;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 
@@ -47,6 +48,23 @@ class SubmitPipelineTest {
 
     private String sent(String field) throws InterruptedException {
         return Json.write(cluster.await("jobs").body.get(field));
+    }
+
+    @Test
+    void outboxRowIsTheBodyOfASubmit() throws InterruptedException {
+        builder.defaultsOf(Export.class).middleware(new JobMiddleware() {
+            @Override
+            public List<SubmittedJob> submit(List<Job> jobs, Function<List<Job>, List<SubmittedJob>> next) {
+                return next.apply(Collections.singletonList(jobs.get(0).param("tenant", "acme")));
+            }
+        });
+        try (JobClient client = builder.build()) {
+            Job job = Job.of("export").taskId("t").payload("text");
+            String row = client.outboxJson(job);
+            client.submit(job);
+            assertEquals(cluster.await("jobs").body, Json.read(row));
+            assertEquals("acme", Job.fromJson(row).params().get("tenant"));
+        }
     }
 
     @Test

@@ -2,13 +2,19 @@ package io.github.raftsman;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.github.raftsman.TypedJobsTest.Order;
+import io.github.raftsman.testing.DevCluster;
+import java.io.UncheckedIOException;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
 import java.util.UUID;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.Semaphore;
 import java.util.function.Function;
 import org.junit.jupiter.api.AfterEach;
@@ -51,6 +57,40 @@ class TypedClusterTest {
             assertEquals("No. 7", client.submit(text, 7).get());
             assertEquals("\"quoted\"", client.submit(text, null).get());
         }
+    }
+
+    public static class Uploads {
+        final BlockingQueue<String> failures = new LinkedBlockingQueue<>();
+
+        @JobRunnerItem(value = "upload", reclaimsMax = 1)
+        public void convert(Order order) {
+            throw new IllegalStateException("no codec");
+        }
+
+        @JobFailureHandler("upload")
+        public void markFailed(Order order, RunFailure failure) {
+            failures.add(order.cents + " " + failure.cause() + " " + failure.jobId());
+        }
+    }
+
+    @Test
+    void annotatedFailureHandlerGetsThePayloadOfAFailedSubmit() throws InterruptedException {
+        Uploads uploads = new Uploads();
+        JobClient.Builder submitter = JobClient.builder().addresses(System.getProperty("test.cluster"));
+        try (TaskTracker tracker = worker.runners(uploads).start();
+                JobClient knowing = submitter.defaultsOf(Uploads.class).build()) {
+            JobDefinition<Order, Void> upload = JobDefinition.of("upload", Order.class, Void.class);
+            String jobId = knowing.submit(upload, Order.of(7), job -> job.nodeGroup(tracker.nodeGroup()))
+                    .jobId();
+            assertEquals("7 RETRIES_EXHAUSTED " + jobId, uploads.failures.take());
+        }
+    }
+
+    @Test
+    void fixtureExplainsAMissingProgram() {
+        assertTrue(assertThrows(UncheckedIOException.class, () -> DevCluster.start("./no-such-raftsman"))
+                .getMessage()
+                .contains("set RAFTSMAN_BINARY"));
     }
 
     @Test

@@ -3,6 +3,7 @@ package io.github.raftsman.spring;
 import io.github.raftsman.Job;
 import io.github.raftsman.JobClient;
 import io.github.raftsman.JobCron;
+import io.github.raftsman.JobFailureHandler;
 import io.github.raftsman.JobMethod;
 import io.github.raftsman.JobRunnerItem;
 import io.github.raftsman.TaskTracker;
@@ -29,19 +30,15 @@ import org.springframework.scheduling.annotation.Async;
 import org.springframework.util.ClassUtils;
 
 /**
- * Finds the bean methods that are annotated with {@link JobRunnerItem}. The search instantiates no bean, because runner
- * beans can depend on the client that needs their default options. The TaskTracker searches again later, when Spring
- * also knows the classes of the beans that are declared with a supertype.
+ * Finds the bean methods that are annotated with {@link JobRunnerItem} or {@link JobFailureHandler}. The search
+ * instantiates no bean, because runner beans can depend on the client that needs their default options. The
+ * TaskTracker searches again later, when Spring also knows
+ * the classes of the beans that are declared with a supertype.
  */
 final class RunnerBeans {
     private static final Log LOG = LogFactory.getLog(RunnerBeans.class);
 
     private record Runner(String beanName, Method method, JobMethod declaration) {
-        List<String> kinds() {
-            return List.of(AnnotatedElementUtils.findMergedAnnotation(method, JobRunnerItem.class)
-                    .value());
-        }
-
         /** The same defaults can come from different methods, such as an interface's and its implementation. */
         List<String> defaultsAsJson() {
             return declaration.defaults(null).stream().map(Job::toJson).toList();
@@ -89,7 +86,7 @@ final class RunnerBeans {
             if (!hasChecked) {
                 check(runner, bean);
             }
-            kinds.addAll(runner.kinds());
+            kinds.addAll(runner.declaration().kinds());
         }
         if (!hasChecked) {
             warnAboutOthers(kinds);
@@ -124,7 +121,7 @@ final class RunnerBeans {
 
     private void warnAboutOthers(Set<String> registeredKinds) {
         for (Runner runner : search(beans.getBeanNamesForType(Object.class, true, false), this::innermostType)) {
-            if (!registeredKinds.containsAll(runner.kinds())) {
+            if (!registeredKinds.containsAll(runner.declaration().kinds())) {
                 LOG.warn(runner.method() + " of the bean " + runner.beanName() + " executes no jobs; make the bean a"
                         + " singleton or a scoped proxy, and if it is an interface proxy, annotate the interface");
             }
@@ -168,6 +165,10 @@ final class RunnerBeans {
     }
 
     private JobMethod declarationOf(Method method) {
+        JobFailureHandler handler = AnnotatedElementUtils.findMergedAnnotation(method, JobFailureHandler.class);
+        if (handler != null) {
+            return JobMethod.of(method, handler);
+        }
         JobRunnerItem item = AnnotatedElementUtils.findMergedAnnotation(method, JobRunnerItem.class);
         Set<JobCron> crons = AnnotatedElementUtils.findMergedRepeatableAnnotations(method, JobCron.class);
         return item == null && crons.isEmpty()

@@ -1,6 +1,8 @@
 package io.github.raftsman.spring;
 
 import io.github.raftsman.JobContext;
+import io.github.raftsman.JobFailureHandler;
+import io.github.raftsman.JobMethod;
 import io.github.raftsman.JobParkedError;
 import io.github.raftsman.JobRunnerItem;
 import io.github.raftsman.JobStoppedError;
@@ -16,6 +18,7 @@ import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.aop.scope.ScopedObject;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.aop.support.DefaultPointcutAdvisor;
+import org.springframework.aop.support.Pointcuts;
 import org.springframework.aop.support.annotation.AnnotationMatchingPointcut;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.core.NestedExceptionUtils;
@@ -40,7 +43,9 @@ final class RunnerPostProcessor implements BeanPostProcessor {
             "org.springframework.transaction.TransactionStatus", RunnerPostProcessor.class.getClassLoader());
 
     private static final Advisor ADVISOR = new DefaultPointcutAdvisor(
-            new AnnotationMatchingPointcut(null, JobRunnerItem.class, true),
+            Pointcuts.union(
+                    new AnnotationMatchingPointcut(null, JobRunnerItem.class, true),
+                    new AnnotationMatchingPointcut(null, JobFailureHandler.class, true)),
             (MethodInterceptor) RunnerPostProcessor::invoke);
 
     @Override
@@ -104,6 +109,10 @@ final class RunnerPostProcessor implements BeanPostProcessor {
     private static boolean isRunnerOf(JobContext job, MethodInvocation call) {
         Object target = call.getThis();
         Method method = AopUtils.getMostSpecificMethod(call.getMethod(), target == null ? null : target.getClass());
+        JobFailureHandler handler = AnnotatedElementUtils.findMergedAnnotation(method, JobFailureHandler.class);
+        if (handler != null) {
+            return JobMethod.of(method, handler).kinds().contains(job.kind());
+        }
         JobRunnerItem item = AnnotatedElementUtils.findMergedAnnotation(method, JobRunnerItem.class);
         return item != null && List.of(item.value()).contains(job.kind());
     }

@@ -30,7 +30,6 @@ class GuideTest {
             import io.github.raftsman.testing.*;
             import io.sentry.Sentry;
             import java.nio.file.*;
-            import java.sql.*;
             import java.time.*;
             import java.util.*;
             import org.springframework.context.annotation.*;
@@ -43,7 +42,6 @@ class GuideTest {
     /** The variables that a block of statements may use without declaring them. */
     private static final String VARIABLES = """
             JobClient client;
-            Connection connection;
             com.fasterxml.jackson.databind.ObjectMapper mapper;
             io.micrometer.core.instrument.MeterRegistry registry;
             io.opentelemetry.api.OpenTelemetry openTelemetry;

@@ -4,8 +4,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.raftsman.Job;
 import io.github.raftsman.JobClient;
+import io.github.raftsman.JobFailureHandler;
 import io.github.raftsman.JobRunnerItem;
 import io.github.raftsman.JobTester;
+import io.github.raftsman.RunFailure;
 import io.github.raftsman.TaskTracker;
 import io.github.raftsman.TestRun;
 import java.util.function.Supplier;
@@ -81,6 +83,25 @@ class RunnerBeansTest {
     @Test
     void defaultsThatTheClientHasMissedFailStartup() {
         assertRejected(DefaultsBehindAnInterface.class, "declare the class as the return type of its @Bean method");
+    }
+
+    static class Uploads {
+        @JobRunnerItem(value = "upload", reclaimsMax = 0)
+        public void convert(String name) {}
+
+        @JobFailureHandler("upload")
+        public void markFailed(String name, RunFailure failure) {}
+    }
+
+    @Test
+    void failureHandlerIsRegisteredAndNamedInSubmits() {
+        application.withBean(Uploads.class).run(context -> {
+            assertThat(context.getBean(JobClient.class).outboxJson(Job.of("upload")))
+                    .contains("\"failure_handler\":\"upload.failed\"", "\"reclaims_max\":0");
+            TestRun<String> direct =
+                    JobTester.of(context.getBean(TaskTracker.class)).run(Job.of("upload.failed"));
+            assertThat(direct.result().toString()).contains("is a failure handler");
+        });
     }
 
     interface Annotated {
