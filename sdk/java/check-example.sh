@@ -60,7 +60,7 @@ curl() {
 }
 
 # shellcheck disable=SC2016 # The backticks are Markdown fences.
-sed -n '/^```sh$/,/^```$/{/^```/d;p}' README.md | sed "s|//localhost/|//$PGHOST:$PGPORT/|" > "$work/commands"
+sed -n '/^```sh$/,/^```$/{/^```/d;p}' README.md | sed "s|localhost/shop|$PGHOST:$PGPORT/shop|" > "$work/commands"
 # shellcheck source=/dev/null
 . "$work/commands"
 
@@ -71,16 +71,3 @@ await is_listed order.fulfil
 await is_listed open-orders-report
 is_declared() { [[ "$(raftsman job get -g spring-shop --task-id open-orders-report -o json)" =~ \"schedule_set\":\ ?\"spring-shop ]]; }
 await is_declared
-
-# The cluster stores the rejection of this row. A relay that repeats it with other options must keep the row, although it gets a mismatch.
-sql() { psql -At -d shop -c "$1"; }
-has_error() { [[ "$(sql 'select error from shop_outbox')" == *"$1"* ]]; }
-sql "insert into shop_outbox (job) values ('{\"kind\": \"echo\", \"node_group\": \"spring-shop\", \"gate\": {\"name\": \"missing\"}}')"
-await has_error GATE_NOT_FOUND
-sql "update shop_outbox set error = null, job = replace(job, 'echo', 'other')"
-await has_error IDEMPOTENCY_MISMATCH
-
-# The token may not submit to another node group. Such a row is postponed, like one for a full group.
-is_postponed() { [[ "$(sql 'select count(*) from shop_outbox where due_at > created_at and error is null')" == 1 ]]; }
-sql "insert into shop_outbox (job) values ('{\"kind\": \"echo\", \"node_group\": \"other\"}')"
-await is_postponed

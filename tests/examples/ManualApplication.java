@@ -14,8 +14,7 @@ public class ManualApplication {
 
     /** Every committed order is followed by one that is rolled back. */
     @Bean
-    ApplicationRunner placeOrders(Checkout checkout, JdbcTemplate database, TransactionTemplate transaction) {
-        database.execute(Outbox.TABLE);
+    ApplicationRunner placeOrders(Checkout checkout, TransactionTemplate transaction) {
         return arguments -> {
             for (int id = 1; id <= ORDERS; id++) {
                 checkout.place(new Order(id, "acme"));

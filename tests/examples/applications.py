@@ -6,6 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+#: The table that the cluster drains.
+CLUSTER_OUTBOX = "raftsman_outbox"
+
 
 @dataclass(frozen=True)
 class Application:
@@ -49,7 +52,7 @@ def spring_shop(work: Path) -> Application:
         migrate=None,
         web=lambda port: [*java, "--spring.profiles.active=web", "--server.address=127.0.0.1", f"--server.port={port}"],
         worker=[*java, "--spring.profiles.active=worker"],
-        outbox_table="shop_outbox",
+        outbox_table=CLUSTER_OUTBOX,
     )
 
 

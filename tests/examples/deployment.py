@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Any, Self
 
 import psycopg
-from applications import Application
+from applications import CLUSTER_OUTBOX, Application
 from python_kit import Process, Processes, reserve_port, wait_until
 from suite.real import RealCluster
 
@@ -42,6 +42,7 @@ class Deployment:
         self._environment = {**os.environ, **cluster.environment, **application.environment}
         del self._environment["RAFTSMAN_TOKEN"]  # It is the admin's. Only the worker gets a token, with the least rights.
         self._worker_token = cluster.token_for(self.name, "tasktracker", "submitter", groups=[self.name])
+        self._cluster = cluster
         self._port = reserve_port()
         self._processes = Processes(application.directory)
         self._worker: Process | None = None
@@ -60,6 +61,8 @@ class Deployment:
         """Creates the database, and starts the web process and the orders."""
         with psycopg.connect(autocommit=True) as server:
             server.execute(f'create database "{self.name}"')
+        if self.application.outbox_table == CLUSTER_OUTBOX:
+            self.query(self._cluster.command("outbox", "schema", "postgres"))
         if self.application.migrate:
             migration = self._start("migrate", self.application.migrate)
             if status := self._processes.wait_for_exit(migration, TIMEOUT):
@@ -99,14 +102,14 @@ class Deployment:
             )
 
     def hold(self, commit: Commit) -> None:
-        """Returns once the worker is waiting inside such a commit."""
+        """Returns once the worker or the cluster is waiting inside such a commit."""
         self._lock_holder = self._lock_holder or psycopg.connect(dbname=self.name, autocommit=True)
         self._lock_holder.execute("select pg_advisory_lock(%s)", [commit.value])
         waiting = (
             "select 1 from pg_locks join pg_database on pg_database.oid = database"
             f" where datname = current_database() and locktype = 'advisory' and objid = {commit.value} and not granted"
         )
-        self.wait_until(f"the worker waits in the commit {commit.name}", lambda: self.query(waiting))
+        self.wait_until(f"the commit {commit.name} is held", lambda: self.query(waiting))
 
     def release_commits(self) -> None:
         if self._lock_holder:

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from applications import APPLICATIONS
 from deployment import TIMEOUT, Commit, Deployment
+from outbox import outbox_configuration
 from python_kit import exit_on_signals, time_limit
 from suite.real import RealCluster
 from verification import schedules, verify
@@ -27,7 +28,8 @@ _TIME_LIMIT = 1200.0
 
 def main(raftsman: Path, work: Path, names: list[str]) -> int:
     (work / "cluster").mkdir()
-    with RealCluster(raftsman, work / "cluster") as cluster, contextlib.ExitStack() as stack:
+    configuration = outbox_configuration(work, "spring-shop", "spring-shop", "order.fulfil") if "spring" in names else ""
+    with RealCluster(raftsman, work / "cluster", configuration) as cluster, contextlib.ExitStack() as stack:
         shops = [stack.enter_context(Deployment(APPLICATIONS[name](work), cluster)) for name in names]
         try:
             with time_limit("the scenario", _TIME_LIMIT):

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import psycopg
+from outbox import outbox_configuration
 from python_kit import exit_on_signals, time_limit
 from suite.real import RealCluster
 
@@ -24,12 +25,11 @@ _GUIDE = Path(__file__).parents[2] / "sdk/java/docs"
 _BLOCKS = [
     ("jobs.md", "record Order"),
     ("spring-boot.md", "class Invoices"),
-    ("outbox.md", "class Outbox "),
     ("outbox.md", "class Checkout"),
 ]
 _PACKAGES = [
-    *("io.github.raftsman", "io.github.raftsman.spring", "java.sql", "java.time", "java.util"),
-    *(f"org.springframework.{name}" for name in ("context.annotation", "jdbc.core", "scheduling.annotation", "stereotype")),
+    *("io.github.raftsman", "io.github.raftsman.spring", "java.time", "java.util"),
+    *(f"org.springframework.{name}" for name in ("context.annotation", "jdbc.core", "stereotype")),
     "org.springframework.transaction.annotation",
 ]
 _ORDERS = 50
@@ -56,7 +56,9 @@ def main(raftsman: Path, work: Path) -> int:
     with psycopg.connect(autocommit=True) as server:
         server.execute("create database manual")
     log = folder / "application.log"
-    with RealCluster(raftsman, folder / "cluster") as cluster, psycopg.connect(dbname="manual", autocommit=True) as database:
+    configuration = outbox_configuration(folder, "manual", _GROUP, "invoice.send")
+    with RealCluster(raftsman, folder / "cluster", configuration) as cluster, psycopg.connect(dbname="manual", autocommit=True) as database:
+        database.execute(cluster.command("outbox", "schema", "postgres"))
         database.execute(_SCHEMA)
         database.execute(f"select pg_advisory_lock({_LOCK})")
         application = start(cluster, class_path, log)
@@ -101,7 +103,7 @@ def start(cluster: RealCluster, class_path: str, log: Path) -> subprocess.Popen[
         f"--spring.datasource.url=jdbc:postgresql://{os.environ['PGHOST']}:{os.environ['PGPORT']}/manual",
         f"--spring.datasource.username={os.environ['PGUSER']}",
         f"--raftsman.tasktracker.node-group={_GROUP}",
-        # Held jobs must leave connections for the relay, and must start while the orders are still being placed.
+        # Held jobs must leave connections for the orders, and must start while the orders are still being placed.
         "--raftsman.tasktracker.concurrency=4",
         "--raftsman.tasktracker.wait-for-ready=false",
     ]
@@ -132,8 +134,8 @@ def run_scenario(cluster: RealCluster, database: psycopg.Connection[Any], applic
     cluster.stop(cluster.wait_for_leader(), signal.SIGKILL)
     database.execute(f"select pg_advisory_unlock({_LOCK})")
     wait_until(lambda: column("select count(*) from orders") == [_ORDERS])
-    wait_until(lambda: not column("select id from outbox where error is null"))
-    assert not (errors := column("select error from outbox")), f"the outbox has errors: {errors}"
+    wait_until(lambda: not column("select id from raftsman_outbox where error is null"))
+    assert not (errors := column("select error from raftsman_outbox")), f"the outbox has errors: {errors}"
     wait_until(lambda: all(job["state"] not in ("WAITING", "READY", "EXECUTING") for job in jobs()))
 
     invoices = column("select order_id from invoices order by 1")

@@ -1,12 +1,10 @@
 # SPRING_DATASOURCE_URL names the database, and the RAFTSMAN_* variables name the cluster.
-# Without a profile, one process serves HTTP, relays the outbox and runs jobs.
+# Without a profile, one process serves HTTP and runs jobs.
 raftsman.tasktracker:
   node-group: spring-shop
   concurrency: 4
   copy-logs: true
   schedule-set: spring-shop
-# Each submit makes one attempt, because the relay repeats it and must not wait for a full node group.
-raftsman.client.request-timeout: 0s
 spring.sql.init.mode: always
 ---
 spring.config.activate.on-profile: web

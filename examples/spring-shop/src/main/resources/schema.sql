@@ -15,17 +15,4 @@ create table if not exists shop_shipment (
     order_id bigint not null references shop_order
 );
 
-create table if not exists shop_outbox (
-    id uuid primary key default gen_random_uuid(),
-    job text not null,
-    created_at timestamptz not null default now(),
-    -- Set if the cluster has rejected the job.
-    error text
-);
-
--- The relay postpones a row while its node group is full.
-alter table shop_outbox add column if not exists due_at timestamptz not null default now();
-
-create index if not exists shop_outbox_due on shop_outbox (due_at) where error is null;
-
 insert into shop_product (sku, stock) values ('paddle', 100000) on conflict do nothing;

@@ -7,7 +7,7 @@ import org.springframework.stereotype.Component;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
 
-/** Stores jobs as part of the caller's transaction. {@link OutboxRelay} submits them after the commit. */
+/** Stores jobs as part of the caller's transaction. The cluster submits them after the commit. */
 @Component
 class Outbox {
     private final JdbcClient database;
@@ -21,8 +21,8 @@ class Outbox {
     /** Does not contact the cluster. */
     @Transactional(propagation = Propagation.MANDATORY)
     public <P> void add(JobDefinition<P, ?> definition, P payload) {
-        database.sql("insert into shop_outbox (job) values (?)")
-                .param(client.prepare(definition, payload).toJson())
+        database.sql("insert into raftsman_outbox (job) values (?)")
+                .param(client.outboxJson(definition, payload))
                 .update();
     }
 }

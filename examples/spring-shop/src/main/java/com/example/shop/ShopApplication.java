@@ -2,11 +2,9 @@ package com.example.shop;
 
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
-import org.springframework.scheduling.annotation.EnableScheduling;
 
-/** The shop. Spring's scheduling only polls the outbox; the cluster runs the business schedule. */
+/** The shop. */
 @SpringBootApplication
-@EnableScheduling
 public class ShopApplication {
     public static void main(String[] arguments) {
         SpringApplication.run(ShopApplication.class, arguments);
