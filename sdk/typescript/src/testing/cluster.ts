@@ -52,7 +52,9 @@ export async function startCluster(options: ClusterOptions = {}): Promise<TestCl
       if (/^\s*JobTrackers/.test(line)) addresses = line.match(/[^\s,]+:\d+/g)?.join(",") ?? "";
       if (/^\s*Data/.test(line)) resolve(addresses);
     });
-    child.on("error", (cause) => reject(new Error(`cannot start ${binary} (${cause.message}); install raftsman-bin, or set RAFTSMAN_BINARY`)));
+    child.on("error", (cause) =>
+      reject(new Error(`cannot start ${binary} (${cause.message}); install raftsman-bin, or set RAFTSMAN_BINARY`)),
+    );
     child.on("close", (code) => reject(new Error(`${binary} dev exited with code ${code} before the cluster was ready`)));
   });
   try {
