@@ -8,7 +8,7 @@ use super::time_args::TypedTime;
 const CONNECTION: [&str; 5] = ["addr", "tls", "ca_file", "token_file", "request_timeout"];
 
 /// Commands that never connect to a cluster as a client, with all their subcommands.
-const LOCAL: [&str; 14] = [
+const LOCAL: [&str; 15] = [
     "checkpoint",
     "cluster recover",
     "completions",
@@ -19,6 +19,7 @@ const LOCAL: [&str; 14] = [
     "fail-store list",
     "fail-store status",
     "help",
+    "outbox schema",
     "snapshot inspect",
     "snapshot restore",
     "tls",
@@ -26,7 +27,8 @@ const LOCAL: [&str; 14] = [
 ];
 
 /// Commands whose output has only one format.
-const UNFORMATTED: [&str; 6] = ["checkpoint", "completions", "dev", "help", "jobtracker", "tasktracker run"];
+const UNFORMATTED: [&str; 7] =
+    ["checkpoint", "completions", "dev", "help", "jobtracker", "outbox schema", "tasktracker run"];
 
 /// Returns one warning for each flag that has no effect.
 pub(crate) fn flags(line: &Invocation<'_>) -> Vec<String> {

@@ -31,7 +31,8 @@ type Case = (&'static str, i32, &'static str);
 const LOCAL: &str = "dev, jobtracker, cron, tls, config, help, version, completions, cluster recover, \
                      snapshot inspect, snapshot restore, checkpoint";
 /// Commands that manage or run jobs. They share the client that `job submit` and `job list` exercise here.
-const WORKLOAD: &str = "job, apply, diff, import, calendar, gate, feedback, fail-store, tasktracker run";
+const WORKLOAD: &str =
+    "job, apply, diff, import, calendar, gate, feedback, fail-store, outbox, tasktracker run";
 
 /// The commands that need a leader. The sequences run concurrently.
 const WITH_LEADER: &[&[Case]] = &[

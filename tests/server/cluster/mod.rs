@@ -6,6 +6,7 @@ mod interrupted_operations;
 mod log_export;
 mod membership;
 mod network;
+mod outbox_terms;
 mod snapshots;
 mod unfit_members;
 mod upgrade;
