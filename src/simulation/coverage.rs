@@ -107,6 +107,7 @@ rare! {
     KeyOverrides: 0 per mille, "changes of a key's override";
     BreakersTripped: 0 per mille, "keys whose breaker tripped";
     Probes: 0 per mille, "starts in tripped keys";
+    UntriedProbes: 0 per mille, "probes by runs that had retries and had not failed";
     FreeRetries: 0 per mille, "failures in tripped keys that used no retry";
     BreakersReset: 0 per mille, "tripped keys that a success or an operator reset";
     BreakersGaveUp: 0 per mille, "tripped keys whose breaker gave up";

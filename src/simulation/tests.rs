@@ -148,6 +148,7 @@ fn simulation_upholds_the_guarantees_of_gates_and_calendars() {
         RareEvent::GateLimitChanges,
         RareEvent::KeyOverrides,
         RareEvent::BreakersTripped,
+        RareEvent::UntriedProbes,
         RareEvent::Probes,
         RareEvent::FreeRetries,
         RareEvent::BreakersReset,

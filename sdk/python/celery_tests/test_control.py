@@ -29,9 +29,9 @@ def test_a_command_for_a_dead_worker_ends_without_an_alarm(site):
     assert site.alarms() <= {"tasktracker_offline"}
 
 
-def test_a_replaced_worker_leaves_no_alarm_for_its_control_queue(site):
-    site.kill(site.worker())
-    site.worker()  # It greets the lost worker, which still counts as online.
+def test_a_lost_worker_raises_no_alarm_for_its_control_queue(site):
+    site.worker()
+    site.kill(site.worker(name="w2"))
 
     def subjects():
         alarms = site.cluster.get("/v1/alarms")["alarms"]

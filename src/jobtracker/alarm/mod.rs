@@ -18,6 +18,7 @@ mod job_rules;
 #[cfg(feature = "server")]
 mod local_file;
 mod local_monitor;
+mod lost_trackers;
 mod member_ages;
 #[cfg(any(test, feature = "test-support"))]
 pub mod offline;

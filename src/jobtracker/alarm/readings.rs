@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::Arc;
 use std::time::Duration;
 
 use raftsman_domain::{AlarmTarget, Identity, Millis, NodeGroup, RunId, TaskId, Timestamp};
@@ -11,6 +12,7 @@ use raftsman_state_machine::schema::row::{ActiveState, Row, TrackerRow, TrackerS
 use raftsman_state_machine::{BaseError, Indexes, Key, ReadyGroup, Rows, StateMachine};
 
 use super::calendar_expiry::{self, FiniteCalendar};
+use super::lost_trackers::{self, LostTracker, Presence};
 use super::member_ages::MemberAges;
 use super::token_expiry::{self, ExpiringToken};
 use crate::JobTracker;
@@ -30,8 +32,8 @@ pub(super) struct ClusterReadings {
     /// Groups that have ready runs and are not paused.
     pub(super) groups: BTreeMap<NodeGroup, Backlog>,
     pub(super) online: BTreeMap<NodeGroup, usize>,
-    /// TaskTrackers that went offline because their heartbeats stopped, with the time at which they did.
-    pub(super) silent: Vec<(NodeGroup, Identity, Timestamp)>,
+    /// The silent TaskTrackers that have not been replaced, in the order of their node groups.
+    pub(super) lost: Vec<LostTracker>,
     /// For each JobClient group, the larger of its pending and dead-letter feedback counts, and the limit.
     pub(super) feedback: BTreeMap<NodeGroup, (u64, u64)>,
     /// The time since each other JobTracker last responded, by name.
@@ -80,7 +82,8 @@ impl ClusterReadings {
     pub(super) async fn read(tracker: &JobTracker, ages: &MemberAges) -> Result<ClusterReadings, BaseError> {
         let read = |rows: &Rows<'_>, load| {
             let indexes = tracker.index_reader();
-            ClusterReadings::of_tables(rows, &tracker.health(rows, &load, &indexes), &indexes)
+            let lease = tracker.options().sessions.reclaim_after.into();
+            ClusterReadings::of_tables(rows, &tracker.health(rows, &load, &indexes), &indexes, lease)
         };
         let mut readings = tracker.read_rows(|machine| machine.tables().load_snapshot(), read).await?;
         #[cfg(feature = "server")]
@@ -99,17 +102,20 @@ impl ClusterReadings {
         rows: &Rows<'_>,
         health: &Health<'_>,
         indexes: IndexReader<'_>,
+        lease: Millis,
     ) -> Result<ClusterReadings, BaseError> {
         let mut readings = ClusterReadings {
             groups: backlogs(rows, health, indexes)?,
             feedback: feedback(rows)?,
             ..ClusterReadings::default()
         };
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
         for row in rows.scan(Bound::Included(&Key::first_tracker()), &Key::first_group()) {
-            if let (key, Row::Tracker(row)) = row? {
-                readings.add_tracker(key, &row);
+            if let (Key::Tracker(group, identity), Row::Tracker(row)) = row? {
+                groups.entry(group).or_default().push((identity, row));
             }
         }
+        groups.iter().for_each(|(group, trackers)| readings.add_trackers(group, trackers, lease));
         Ok(readings)
     }
 
@@ -135,12 +141,20 @@ impl ClusterReadings {
         self.outboxes = tracker.options().outboxes.iter().filter_map(with_status).collect();
     }
 
-    fn add_tracker(&mut self, key: Key, row: &TrackerRow) {
-        let Key::Tracker(group, identity) = key else { return };
-        match row.state {
-            TrackerState::Online | TrackerState::Stopping => *self.online.entry(group).or_default() += 1,
-            TrackerState::Offline(OfflineReason::Silent) => self.silent.push((group, identity, row.since)),
-            TrackerState::Offline(_) => {}
+    fn add_trackers(&mut self, group: &NodeGroup, trackers: &[(Identity, Arc<TrackerRow>)], lease: Millis) {
+        let online = trackers.iter().filter(|(_, row)| row.is_online()).count();
+        self.online.extend((online > 0).then(|| (group.clone(), online)));
+        let presences = Vec::from_iter(trackers.iter().map(|(_, row)| Presence::of(row, lease)));
+        for (identity, row) in lost_trackers::unreplaced(&presences).into_iter().map(|at| &trackers[at]) {
+            if row.state == TrackerState::Offline(OfflineReason::Silent) {
+                let (group, identity) = (group.clone(), identity.clone());
+                self.lost.push(LostTracker {
+                    group,
+                    identity,
+                    since: row.since,
+                    process: row.extension.process,
+                });
+            }
         }
     }
 

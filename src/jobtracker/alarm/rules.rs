@@ -16,6 +16,7 @@ use raftsman_state_machine::schema::limits::ALARM_TEXT_BYTES_MAX;
 
 use super::AlarmOptions;
 use super::evaluate::{Finding, FindingLevel};
+use super::lost_trackers::LostTracker;
 use super::readings::{Backlog, ClusterReadings, FinishedCounts};
 use crate::health::format_duration;
 use crate::node_state::backups::BackupAge;
@@ -210,11 +211,23 @@ fn dead_runs(findings: &mut Findings<'_>, groups: &BTreeMap<NodeGroup, FinishedC
 fn tasktrackers(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
     let limits = &findings.options.thresholds;
     let (after, missed_for) = (limits.tasktracker_offline_after, limits.tasktracker_missed_for);
-    for (group, identity, since) in &numbers.silent {
+    // The first TaskTracker of a process stands for the others. One without a process number stands alone.
+    let mut processes = BTreeMap::new();
+    for (position, lost) in numbers.lost.iter().enumerate() {
+        if numbers.now.since(lost.since) < missed_for && !is_celery_control_group(&lost.group) {
+            let process = (lost.process, (lost.process == 0).then_some(position));
+            processes.entry(process).and_modify(|(_, others)| *others += 1).or_insert((lost, 0));
+        }
+    }
+    for (LostTracker { group, identity, since, .. }, others) in processes.into_values() {
         let offline_for = numbers.now.since(*since);
-        if offline_for >= after && offline_for < missed_for && !is_celery_control_group(group) {
+        if offline_for >= after {
+            let others = match others {
+                0 => String::new(),
+                _ => format!(", with {others} more of the same process"),
+            };
             let text = format!(
-                "{} for {} (threshold: {}); check its process and network",
+                "{} for {} (threshold: {}){others}; check its process and network",
                 offline_text(group.as_str(), identity.as_str()),
                 format_duration(offline_for),
                 format_duration(after)

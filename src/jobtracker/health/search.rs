@@ -210,7 +210,7 @@ impl<'a> Search<'a> {
         });
         self.found.is_incomplete |= tripped.len() > CLASSES_MAX;
         for key in &tripped {
-            self.add(self.health.trip(key)?, Some(key.ready_runs));
+            self.add(self.health.trip(key)?, Some(key.ready_runs + key.unlisted_runs));
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raftsman_domain::{Action, Breaker, ExecutionId, GateKey, GateName, Millis, NodeGroup, RunId, Timestamp};
 use raftsman_state_machine::schema::command::Completion;
 use raftsman_state_machine::schema::gate::GateChange;
+use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::AttemptEnd;
 use raftsman_state_machine::{Applied, Command, LogEntry, Reply, StateMachine};
@@ -33,26 +34,36 @@ pub(super) fn breaker() -> Breaker {
 pub(crate) struct BreakerChecker {
     keys: BTreeMap<KeyId, Key>,
     executions: BTreeMap<ExecutionId, Execution>,
+    /// The runs that have been retried after a failure.
+    retried: BTreeSet<RunId>,
 }
 
 #[derive(Debug, Default)]
 struct Key {
-    /// The runs that may have had a counted failure since the last success, one for each failure.
+    /// The source of each failure that may have been counted since the last success.
     failures: Vec<RunId>,
     last_failure: Timestamp,
     /// The time of the trip, as it was after the previous entry.
     tripped_at: Option<Timestamp>,
     is_held: bool,
-    /// The starts since the trip.
+    /// The starts since the trip that took the key's turn.
     probes: Vec<Timestamp>,
+    /// How many probes with retries have been the first execution of their run to fail.
+    untried_failures: usize,
+    /// The start of the last probe that had no retries.
+    last_risk: Option<Timestamp>,
 }
 
 #[derive(Debug)]
 struct Execution {
     key: KeyId,
     run: RunId,
+    /// Equal for all occurrences of a schedule.
+    source: RunId,
     retries: u32,
     started: Timestamp,
+    /// Whether its run had retries and had not failed.
+    is_untried: bool,
 }
 
 impl BreakerChecker {
@@ -73,7 +84,7 @@ impl BreakerChecker {
                 }
                 (Command::Reclaim(reclaim), _) => {
                     for execution in reclaim.executions.iter().filter_map(|id| self.executions.remove(id)) {
-                        self.keys.entry(execution.key).or_default().failed(execution.run, history.now);
+                        self.keys.entry(execution.key).or_default().failed(execution.source, history.now);
                     }
                 }
                 (Command::ChangeGate(change), Reply::Changed(true)) if change.name.as_str() == GATE => {
@@ -96,8 +107,16 @@ impl BreakerChecker {
             key.follow(id, machine, may_reset.contains(id), history)
                 .map_err(|failure| format!("{id:?}: {failure}"))?;
         }
-        for Execution { key, run, retries, .. } in failed.iter().filter(|it| !may_reset.contains(&it.key)) {
+        self.retried.extend(failed.iter().map(|it| it.run));
+        for Execution { key, run, retries, started, is_untried, .. } in
+            failed.iter().filter(|it| !may_reset.contains(&it.key))
+        {
             let Some(live) = machine.tables().active_run(*run).expect("memory") else { continue };
+            if let Some(key) =
+                self.keys.get_mut(key).filter(|key| key.tripped_at.is_some_and(|at| at < *started))
+            {
+                key.untried_failures += usize::from(*is_untried);
+            }
             let (is_free, is_held) = (live.retries == *retries, self.keys[key].is_held);
             // The order within an entry decides if the key has tripped or given up in it.
             if is_held == held_before.contains(key) && is_free != is_held {
@@ -108,7 +127,7 @@ impl BreakerChecker {
             }
             history.counts.add(RareEvent::FreeRetries, u64::from(is_free));
         }
-        pushes.into_iter().try_for_each(|push| self.started(push, history))
+        pushes.into_iter().try_for_each(|push| self.started(push, machine, history))
     }
 
     fn completed(
@@ -130,7 +149,7 @@ impl BreakerChecker {
             attempts.iter().any(|attempt| (attempt.execution, attempt.end) == (result.execution, end));
         let key = self.keys.entry(execution.key.clone()).or_default();
         if result.outcome.action.is_retryable() {
-            key.failed(execution.run, now);
+            key.failed(execution.source, now);
             failed.extend(is_accepted.then_some(execution));
         } else if result.outcome.action == Action::ExecuteSuccess
             && key.tripped_at.is_none_or(|at| at < execution.started)
@@ -143,35 +162,52 @@ impl BreakerChecker {
         }
     }
 
-    fn started(&mut self, push: &Push, history: &mut History) -> Result<(), CheckFailure> {
+    fn started(
+        &mut self,
+        push: &Push,
+        machine: &StateMachine,
+        history: &mut History,
+    ) -> Result<(), CheckFailure> {
         let Some(gate) = push.spec.extension.gate.as_deref().filter(|gate| gate.name.as_str() == GATE) else {
             return Ok(());
         };
         let (id, now) = ((push.spec.node_group.clone(), gate.key.clone()), history.now);
         let key = self.keys.entry(id.clone()).or_default();
+        let is_at_most_once = push.spec.extension.at_most_once;
+        let can_retry = push.retries < push.spec.retry.retries_max && !is_at_most_once;
+        let is_untried = can_retry && !self.retried.contains(&push.run);
         if let Some(tripped_at) = key.tripped_at.filter(|_| key.is_held) {
-            let delay = Millis::new((PROBE_INITIAL_MS << key.probes.len().min(8)).min(PROBE_MAX_MS));
+            let doublings = if is_untried { key.untried_failures } else { key.probes.len() };
+            let delay = Millis::new((PROBE_INITIAL_MS << doublings.min(8)).min(PROBE_MAX_MS));
             let due = key.probes.last().copied().unwrap_or(tripped_at) + delay;
-            if now < due {
+            let is_extra = !can_retry
+                && !is_at_most_once
+                && key.last_risk.unwrap_or(tripped_at) + Millis::new(PROBE_MAX_MS) <= now;
+            if now < due && !is_extra {
                 return Err(format!(
                     "run {} started at {now}, but the next probe of {id:?} is due at {due}",
                     push.run
                 ));
             }
-            key.probes.push(now);
+            history.counts.add(RareEvent::UntriedProbes, u64::from(is_untried));
+            key.probes.extend((!is_extra).then_some(now));
+            key.last_risk = key.last_risk.max((!can_retry).then_some(now));
             history.count_event(RareEvent::Probes);
         }
-        self.executions.insert(
-            push.execution,
-            Execution { key: id, run: push.run, retries: push.retries, started: now },
-        );
+        let is_scheduled =
+            machine.tables().active_run(push.run).expect("memory").is_some_and(|live| !live.manual);
+        let is_one_job =
+            is_scheduled && Rule::BadJobsDoNotBlockKeys.applies_at(machine.tables().meta().feature_level);
+        let (run, source) = (push.run, if is_one_job { RunId::of_whole(push.run.job) } else { push.run });
+        let execution = Execution { key: id, run, source, retries: push.retries, started: now, is_untried };
+        self.executions.insert(push.execution, execution);
         Ok(())
     }
 }
 
 impl Key {
-    fn failed(&mut self, run: RunId, now: Timestamp) {
-        self.failures.push(run);
+    fn failed(&mut self, source: RunId, now: Timestamp) {
+        self.failures.push(source);
         self.last_failure = now;
     }
 
@@ -196,11 +232,11 @@ impl Key {
         }
         if tripped_at.is_some() && tripped_at != self.tripped_at {
             if self.failures.len() < FAILURES as usize
-                || self.failures.iter().all(|run| *run == self.failures[0])
+                || self.failures.iter().all(|source| *source == self.failures[0])
             {
                 return Err(format!("it tripped after the failures of {:?}", self.failures));
             }
-            self.probes.clear();
+            (self.probes, self.untried_failures, self.last_risk) = Default::default();
             history.count_event(RareEvent::BreakersTripped);
         }
         (self.tripped_at, self.is_held) = (tripped_at, is_held);

@@ -97,7 +97,7 @@ fn retry_or_end(
     mut live: ActiveRun,
     result: &Completion,
 ) -> Result<(), BaseError> {
-    let is_free = breakers::on_failure(change, (run, &live), &result.outcome.error)?;
+    let is_free = breakers::on_failure(change, (run, &mut live), &result.outcome.error)?;
     match live.stop {
         Some(StopReason::Cancel) => return end_with(change, run, live, FinalState::Cancelled, result),
         Some(StopReason::Terminate) => return end_with(change, run, live, FinalState::Failed, result),

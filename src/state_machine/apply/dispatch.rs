@@ -174,7 +174,7 @@ fn start_execution(
     revision::record_secrets(change, (run.job, &mut live), &spec.secret_params)?;
     waits::on_dispatch(change, run, &mut live)?;
     let execution = ExecutionId(change.new_id());
-    gates::on_start(change, (run, &live), execution.0)?;
+    gates::on_start(change, (run, &mut live), execution.0)?;
     shard_deadline::on_dispatch(change, &live)?;
     if live.is_suspected_poison() {
         quarantine::on_suspect_dispatched(change, dispatch.session)?;

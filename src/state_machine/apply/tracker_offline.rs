@@ -4,6 +4,7 @@ use super::tracker_online;
 use crate::lifecycle::checkpoints::lost_executions;
 use crate::lifecycle::{requeue, routing};
 use crate::schema::command::{OfflineReason, ReclaimReason, TrackerOffline};
+use crate::schema::level::Rule;
 use crate::schema::reply::{Rejection, Reply};
 use crate::schema::row::{NodeEvent, TrackerRow, TrackerState};
 use crate::tables::base_store::BaseError;
@@ -14,7 +15,9 @@ pub(super) fn apply(change: &mut Change<'_>, offline: &TrackerOffline) -> Result
         return Ok(Reply::Rejected(Rejection::UnknownSession(offline.session)));
     };
     let (state, since) = (TrackerState::Offline(offline.reason), change.now());
+    let joined = Rule::TrackersRecordTheirArrival.applies_at(change.feature_level()).then(|| row.joined());
     let mut row = TrackerRow { state, since, ..TrackerRow::clone(&row) };
+    row.extension.joined = joined;
     if offline.reason == OfflineReason::Silent && row.extension.traits.continues_at_most_once {
         row.extension.lost_executions.extend(lost_executions::of_session(change, offline.session)?);
     }

@@ -57,6 +57,8 @@ pub(super) fn apply(
         extension.traits = online.extension.traits;
     }
     if let (None, Some(old)) = (same, &existing) {
+        extension.joined =
+            Rule::TrackersRecordTheirArrival.applies_at(change.feature_level()).then(|| old.joined());
         let lost = old.extension.lost_executions.iter().copied();
         extension.lost_executions = lost.filter(|(id, _)| online.held_executions.contains(id)).collect();
         // A deploy that drops a declaration may be rolled back, and jobs of the earlier code may still be submitted.

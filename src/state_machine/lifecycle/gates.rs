@@ -142,10 +142,15 @@ pub(crate) fn inherited(change: &Change<'_>, parent: &ActiveRun) -> Result<Optio
 /// Takes the tokens for a start, and records the start for fairness and as a probe. The indexes must be current.
 pub(crate) fn on_start(
     change: &mut Change<'_>,
-    (run, live): (RunId, &ActiveRun),
+    (run, live): (RunId, &mut ActiveRun),
     start: Position,
 ) -> Result<(), BaseError> {
     let Some((gate, row)) = gate_of(change, live)? else { return Ok(()) };
+    let (gate, state) = (Arc::clone(gate), change.indexes().gates().get(&live.node_group, &gate.name));
+    live.extension.yields_permit = row.limits.hold == GateHold::Run
+        && state
+            .and_then(|state| state.key_row(&gate.key))
+            .is_some_and(|it| it.extension.early_probes.is_some());
     let (group, now) = (&live.node_group, change.now());
     if live.extension.is_workflow && row.limits.hold == GateHold::Execution {
         return Ok(());
@@ -155,19 +160,17 @@ pub(crate) fn on_start(
         row.bucket.take(rate, now);
         put_gate(change, group, &gate.name, row)?;
     }
-    let Some(state) = change.indexes().gates().get(group, &gate.name) else { return Ok(()) };
+    let Some(state) = state else { return Ok(()) };
     let (stored, runs) = state.key_row_and_runs(&gate.key);
     // A key with a single run and no rate has no history that matters, and most keys are like that.
-    if stored.is_none() && row.limits.rate.is_none() && runs <= 1 {
+    if stored.is_none() && row.limits.rate.is_none() && runs.total() <= 1 {
         return Ok(());
     }
     let mut key_row = GateKeyRow { last_start: (now, start), ..stored.cloned().unwrap_or_default() };
     if let Some(rate) = row.limits.rate_of(&key_row.limits) {
         key_row.bucket.take(rate, now);
     }
-    if let Some(breaker) = &mut key_row.extension.breaker {
-        breaker.on_start((live.priority, live.queue_time(), run), now);
-    }
+    breakers::on_start(&mut key_row, (&row.limits, runs), (run, live), now);
     put_key(change, (group, &gate.name, &gate.key), key_row)
 }
 
@@ -324,9 +327,7 @@ pub(crate) fn expire_timers(change: &mut Change<'_>, budget: usize) -> Result<us
                 row.bucket = row.bucket.reopened(limits.rate_of(&row.limits), now);
             })?,
             (GateTimer::Breaker { key, active_runs }, _) => edit_key(change, (group, name, &key), |row| {
-                let state = row.extension.breaker.take();
-                row.extension.breaker =
-                    state.and_then(|state| state.at(limits.breaker.as_ref(), active_runs, now)).map(Box::new);
+                breakers::on_timer(row, limits.breaker.as_ref(), active_runs, now);
             })?,
             (GateTimer::ExpireKey(key), _) => change.delete(Key::gate_key(group, name, &key))?,
         }
@@ -343,6 +344,9 @@ pub(crate) fn edit_key(
 ) -> Result<(), BaseError> {
     let mut row = change.gate_key(group, name, key)?.map(Arc::unwrap_or_clone).unwrap_or_default();
     edit(&mut row);
+    if row.extension.breaker.as_ref().is_none_or(|state| state.holding().is_none()) {
+        row.extension.early_probes = None;
+    }
     put_key(change, (group, name, key), row)
 }
 

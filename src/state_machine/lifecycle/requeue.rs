@@ -31,7 +31,7 @@ pub(crate) fn reclaim(change: &mut Change<'_>, run: RunId, reason: ReclaimReason
     end_attempt(change, &mut live, AttemptEnd::Reclaimed(reason), String::new());
     live.reclaims += 1;
     if reason == ReclaimReason::TimedOut {
-        breakers::on_failure(change, (run, &live), TIMEOUT_IGNORED)?;
+        breakers::on_failure(change, (run, &mut live), TIMEOUT_IGNORED)?;
     }
     let own_max = change.job(run.job)?.and_then(|job| job.spec.extension.reclaims_max);
     let reclaims_max = change.limits().reclaims_max.min(own_max.unwrap_or(u32::MAX));

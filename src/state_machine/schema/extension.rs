@@ -96,6 +96,13 @@ extension! {
         [tag 220, level 20] is_handler: bool = false,
         /// For a manual retry: the failure handlers of the runs that it retries, which its success cancels.
         [tag 221, level 20] earlier_handlers: Vec<raftsman_domain::JobId> = Vec::new(),
+        /// For a run that `can_retry`: whether none of its executions has failed.
+        [tag 222, level 20] is_untried: bool = false,
+        /// For any other run with a gate: whether a breaker may risk it as a probe, because it is not at most once.
+        [tag 223, level 20] is_expendable: bool = false,
+        /// Whether a breaker holds the run back although it has begun. It then counts against its gate's total only while it is
+        /// in progress.
+        [tag 224, level 20] yields_permit: bool = false,
     }
 }
 
@@ -282,6 +289,8 @@ extension! {
         [tag 200, level 20] secret_kinds: BTreeMap<Kind, Option<Timestamp>> = BTreeMap::new(),
         /// The kinds of the failure handlers that it accepts although it accepts all kinds.
         [tag 220, level 20] handler_kinds: BTreeSet<Kind> = BTreeSet::new(),
+        /// When this identity first came online. It is stored once `since` no longer has that time.
+        [tag 221, level 20] joined: Option<Timestamp> = None,
     }
 }
 

@@ -179,6 +179,11 @@ pub enum Rule {
     RetriedRunsKeepTheirSteps,
     /// The end of a failed run creates the failure handler that its job names.
     FailuresHaveHandlers,
+    /// A breaker counts failed jobs instead of runs, probes early with runs that have not failed, and frees the permits of the
+    /// runs that it holds back.
+    BadJobsDoNotBlockKeys,
+    /// The row of a TaskTracker keeps the time at which its identity first came online.
+    TrackersRecordTheirArrival,
 }
 
 impl Rule {

@@ -903,6 +903,11 @@ impl TrackerRow {
         is_offered && !self.extension.traits.excludes(kind)
     }
 
+    /// When this identity first came online.
+    pub fn joined(&self) -> Timestamp {
+        self.extension.joined.unwrap_or(if self.is_online() { self.since } else { Timestamp::ZERO })
+    }
+
     /// Whether the TaskTracker names the kind, as a failure handler requires.
     pub fn names(&self, kind: &Kind) -> bool {
         self.kinds.contains(kind) || self.extension.handler_kinds.contains(kind)

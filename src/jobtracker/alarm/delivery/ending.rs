@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use raftsman_domain::{AlarmRule, RunId, Scope};
 use raftsman_state_machine::query::failures::FailureState;
+use raftsman_state_machine::schema::command::OfflineReason;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
-use raftsman_state_machine::schema::row::{FinalState, Row};
+use raftsman_state_machine::schema::row::{FinalState, Row, TrackerState};
 use raftsman_state_machine::{BaseError, Key, Order, RunState};
 
 use super::AlarmView;
@@ -113,9 +114,14 @@ fn is_resolved(snapshot: &Snapshot<'_>, target: &Target, alarm: &AlarmView) -> R
     let is_later = |since| target.is_chat_or_mail() && alarm.row.recovered.is_some_and(|at| at < since);
     Ok(match (alarm.rule, alarm.row.extension.job.as_deref()) {
         (AlarmRule::FeedbackBacklog, _) => true,
-        (AlarmRule::TaskTrackerOffline, _) => trackers()?
-            .iter()
-            .any(|it| it.row.is_online() && alarm.subject.as_str() == format!("{group}/{}", it.identity)),
+        (AlarmRule::TaskTrackerOffline, _) => trackers()?.iter().any(|it| {
+            // Only a replacement ends the alarm of a silent TaskTracker before its time is up.
+            let time_is_up = it.row.since + snapshot.options.thresholds.tasktracker_missed_for;
+            let is_replaced = it.row.state == TrackerState::Offline(OfflineReason::Silent)
+                && alarm.row.recovered.is_some_and(|at| at < time_is_up);
+            (it.row.is_online() || is_replaced)
+                && alarm.subject.as_str() == format!("{group}/{}", it.identity)
+        }),
         _ if snapshot.rows.paused(&group)?.is_some_and(|pause| !is_later(pause.since)) => false,
         (_, Some(job)) => works_again(snapshot, alarm, job)?,
         (_, None) => trackers()?.iter().any(|it| it.row.is_online() && !it.row.is_draining()),

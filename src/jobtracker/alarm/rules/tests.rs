@@ -192,12 +192,28 @@ fn late_occurrence_raises_cron_lateness() {
     assert_eq!(harness.until(200, quiet()), ["165 cron_lateness trade over"]);
 }
 
+/// One TaskTracker of each node group and process went silent at the start.
+fn lost(trackers: &[(&str, u64)]) -> ClusterReadings {
+    let lost = |&(group, process): &(&str, u64)| {
+        let (group, identity) = (NodeGroup::new(group).unwrap(), Identity::new("w1").unwrap());
+        LostTracker { group, identity, since: time(0), process }
+    };
+    ClusterReadings { lost: trackers.iter().map(lost).collect(), ..ClusterReadings::default() }
+}
+
+#[test]
+fn lost_process_raises_one_alarm_that_does_not_show_its_number() {
+    let silent = |_| lost(&[("a", 7_654_321), ("b", 0), ("c", 7_654_321), ("d", 0), ("e", 8)]);
+    let mut raised = Harness::new().until(100, cluster(silent));
+    raised.sort();
+    assert_eq!(raised, ["a", "b", "d", "e"].map(|group| format!("30 tasktracker_offline {group}/w1 raised")));
+    let found = format!("{:?}", cluster(silent)(time(30)));
+    assert!(found.contains("with 1 more of the same process") && !found.contains("7654321"), "{found}");
+}
+
 #[test]
 fn tasktracker_offline_lasts_at_most_a_day() {
-    let silent = |_| {
-        let who = Identity::new("w1").unwrap();
-        ClusterReadings { silent: vec![(group(), who, time(0))], ..ClusterReadings::default() }
-    };
+    let silent = |_| lost(&[("trade", 0)]);
     let mut harness = Harness::new();
     assert_eq!(harness.until(100, cluster(silent)), ["30 tasktracker_offline trade/w1 raised"]);
     let day = 24 * 3600;
@@ -209,11 +225,7 @@ fn tasktracker_offline_lasts_at_most_a_day() {
 
 #[test]
 fn lost_celery_worker_raises_no_alarm_for_its_control_queue() {
-    let silent = |_| {
-        let lost = |group| (NodeGroup::new(group).unwrap(), Identity::new("w1").unwrap(), time(0));
-        let silent = ["shop.celery", "shop.celery.pidbox", "celery.pidbox"].map(lost).into();
-        ClusterReadings { silent, ..ClusterReadings::default() }
-    };
+    let silent = |_| lost(&[("celery.pidbox", 0), ("shop.celery", 0), ("shop.celery.pidbox", 0)]);
     assert_eq!(Harness::new().until(100, cluster(silent)), ["30 tasktracker_offline shop.celery/w1 raised"]);
 }
 

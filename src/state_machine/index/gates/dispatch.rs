@@ -50,7 +50,7 @@ impl Indexes {
             let (mut permits, mut tokens) =
                 (gate.free_permits(), known_tokens(&row.bucket, row.limits.total_rate));
             for (lane, turns) in lanes {
-                let needs_permit = lane.need(row.limits.hold) == Need::PermitAndToken;
+                let needs_permit = lane.need(row.limits.hold).takes_place();
                 let max = runs_max.min(tokens).min(if needs_permit { permits } else { usize::MAX });
                 let sessions = if max > 0 { self.takers(group, lane, sessions) } else { Vec::new() };
                 if sessions.is_empty() {
@@ -111,7 +111,7 @@ impl GateState {
     fn independent_runs(&self, accepts: impl Fn(&Lane) -> bool) -> Option<impl Iterator<Item = ReadyRank>> {
         let (row, (lane, first)) = (self.row()?, self.next_lane(&accepts)?);
         let other_lane = self.next_lane(|other| other != lane && accepts(other)).map(|(_, turn)| turn);
-        let needs_permit = lane.need(row.limits.hold) == Need::PermitAndToken;
+        let needs_permit = lane.need(row.limits.hold).takes_place();
         let permits = if needs_permit { self.free_permits() } else { usize::MAX };
         let is_next =
             move |turn: &&Turn| turn.ties_with(first) && other_lane.is_none_or(|other| *turn < other);

@@ -11,6 +11,7 @@ use super::lane::{Lane, Need};
 use super::trips::{TripTimes, Trips};
 use super::{GateTimer, set_member};
 use crate::index::ready::ReadyRank;
+use crate::schema::breaker::ClassCounts;
 use crate::schema::gate::{GateKeyRow, GateRow};
 use crate::schema::row::{ActiveRun, ActiveState};
 
@@ -40,6 +41,8 @@ pub(super) struct Totals {
     pub(super) halted: BTreeSet<GateKey>,
     pub(super) overridden: BTreeSet<GateKey>,
     pub(super) trips: Trips,
+    /// The ready runs of the tripped keys.
+    pub(super) tripped_runs: usize,
 }
 
 /// What one key adds to the totals of its gate.
@@ -61,9 +64,14 @@ impl GateState {
         self.row.as_ref()
     }
 
-    /// The row of a key and the number of its active runs.
-    pub(crate) fn key_row_and_runs(&self, key: &GateKey) -> (Option<&GateKeyRow>, usize) {
-        self.keys.get(key).map_or((None, 0), |state| (state.row.as_deref(), state.runs as usize))
+    /// The row of a key and the numbers of its active runs.
+    pub(crate) fn key_row_and_runs(&self, key: &GateKey) -> (Option<&GateKeyRow>, ClassCounts) {
+        self.keys.get(key).map(|state| (state.row.as_deref(), state.classes)).unwrap_or_default()
+    }
+
+    /// The runs that hold the permits of a key.
+    pub(crate) fn holders(&self, key: &GateKey) -> impl Iterator<Item = RunId> {
+        self.keys.get(key).into_iter().flat_map(|state| state.holders(self.limits().hold))
     }
 
     pub(crate) fn key_row(&self, key: &GateKey) -> Option<&GateKeyRow> {
@@ -204,7 +212,7 @@ impl GateState {
         self.row.as_ref().is_some_and(|row| match lane.need(row.limits.hold) {
             Need::Nothing => true,
             Need::Token => !row.bucket.throttled,
-            Need::PermitAndToken => !row.bucket.throttled && self.free_permits() > 0,
+            Need::PlaceAndToken | Need::PermitAndToken => !row.bucket.throttled && self.free_permits() > 0,
         })
     }
 
@@ -241,7 +249,7 @@ impl Contribution {
         let offers = state.offers(key, limits);
         Contribution {
             timer: state.timer(limits).into_iter().chain(state.breaker_timer(limits)).min(),
-            permits: state.permits(limits.hold),
+            permits: state.shared_permits(limits.hold),
             ready_runs: state.ready_runs().len(),
             startable: state.startable(limits, &offers),
             active_runs: state.runs as usize,
@@ -272,6 +280,8 @@ impl Totals {
                 set_member(keys, key.clone(), is_member);
             }
         }
+        let tripped_runs = |key: &Contribution| key.trip.map_or(0, |_| key.ready_runs);
+        self.tripped_runs = self.tripped_runs - tripped_runs(&old) + tripped_runs(&new);
         if old.trip != new.trip {
             self.trips.replace(key, old.trip, new.trip);
         }

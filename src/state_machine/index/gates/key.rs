@@ -9,7 +9,7 @@ use super::dispatch::known_tokens;
 use super::lane::{Lane, Need};
 use crate::collections::small_set::SmallSet;
 use crate::index::ready::ReadyRank;
-use crate::schema::breaker::{Candidate, KeyBreaker, Stage, Trip};
+use crate::schema::breaker::{Candidate, ClassCounts, EarlyProbes, KeyBreaker, ProbeClass, Trip};
 use crate::schema::gate::GateKeyRow;
 use crate::schema::row::{ActiveRun, ActiveState};
 
@@ -30,21 +30,29 @@ pub(super) struct KeyState {
     ready: SmallSet<ReadyRun>,
     /// The runs that have not begun, in the order in which an ordered gate starts them.
     order: SmallSet<Place>,
-    /// The runs that have begun. The flag is false while a run executes, so that those come first.
-    begun: SmallSet<(bool, RunId)>,
+    begun: SmallSet<(Holding, RunId)>,
     executing: u32,
-    /// The ready runs that need a TaskTracker: those that have not begun, and those that have.
-    ready_executions: [u32; 2],
+    yielded: u32,
+    /// The ready runs that need a TaskTracker: those that have not begun, those that have, and those that have yielded.
+    ready_executions: [u32; 3],
     /// The number of active runs in any state.
     pub(super) runs: u32,
-    /// Those of them that have retries left.
-    retryable_runs: u32,
+    pub(super) classes: ClassCounts,
+}
+
+/// The state of a run that has begun. The runs that count against a limit come first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Holding {
+    Executing,
+    BetweenExecutions,
+    /// It waits for a breaker, and does not count against the gate's total.
+    Yielded,
 }
 
 /// The executions that the limits of keys would let start now, if there were enough TaskTrackers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Startable {
-    /// Those that hold their permit from an earlier execution.
+    /// Those that already count against the gate's total.
     pub(super) with_permit: usize,
     pub(super) without_permit: usize,
 }
@@ -75,32 +83,36 @@ impl KeyState {
     /// Adds a run. `lane` is given if the run is ready.
     pub(super) fn insert(&mut self, run: RunId, live: &ActiveRun, lane: Option<Arc<Lane>>) {
         self.runs += 1;
-        self.retryable_runs += u32::from(live.extension.can_retry);
-        let is_executing = live.execution().is_some();
-        self.executing += u32::from(is_executing);
+        self.classes.0[ProbeClass::of(live) as usize] += 1;
+        let holding = Holding::of(live);
+        self.executing += u32::from(holding == Holding::Executing);
+        self.yielded += u32::from(holding == Holding::Yielded);
         if live.executions > 0 {
-            self.begun.insert((!is_executing, run));
+            self.begun.insert((holding, run));
         } else if let Some(place) = Place::of(run, live, lane.as_ref()) {
             self.order.insert(place);
         }
         if let Some(lane) = lane {
-            self.ready_executions[usize::from(lane.has_begun)] += u32::from(!lane.is_workflow);
+            self.ready_executions[usize::from(lane.has_begun) + usize::from(lane.has_yielded)] +=
+                u32::from(!lane.is_workflow);
             self.ready.insert((lane, (live.priority, live.queue_time(), run)));
         }
     }
 
     pub(super) fn remove(&mut self, run: RunId, live: &ActiveRun, lane: Option<Arc<Lane>>) {
         self.runs -= 1;
-        self.retryable_runs -= u32::from(live.extension.can_retry);
-        let is_executing = live.execution().is_some();
-        self.executing -= u32::from(is_executing);
+        self.classes.0[ProbeClass::of(live) as usize] -= 1;
+        let holding = Holding::of(live);
+        self.executing -= u32::from(holding == Holding::Executing);
+        self.yielded -= u32::from(holding == Holding::Yielded);
         if live.executions > 0 {
-            self.begun.remove(&(!is_executing, run));
+            self.begun.remove(&(holding, run));
         } else if let Some(place) = Place::of(run, live, lane.as_ref()) {
             self.order.remove(&place);
         }
         if let Some(lane) = lane {
-            self.ready_executions[usize::from(lane.has_begun)] -= u32::from(!lane.is_workflow);
+            self.ready_executions[usize::from(lane.has_begun) + usize::from(lane.has_yielded)] -=
+                u32::from(!lane.is_workflow);
             self.ready.remove(&(lane, (live.priority, live.queue_time(), run)));
         }
     }
@@ -128,7 +140,8 @@ impl KeyState {
     }
 
     pub(super) fn is_executing(&self, run: RunId) -> bool {
-        self.begun.iter_from(Bound::Included(&(false, run))).next() == Some(&(false, run))
+        self.begun.iter_from(Bound::Included(&(Holding::Executing, run))).next()
+            == Some(&(Holding::Executing, run))
     }
 
     pub(super) fn is_throttled(&self) -> bool {
@@ -140,6 +153,11 @@ impl KeyState {
             GateHold::Execution => self.executing as usize,
             GateHold::Run => self.begun.len(),
         }
+    }
+
+    /// The permits that count against the gate's total. They are the first of the [`KeyState::holders`].
+    pub(super) fn shared_permits(&self, hold: GateHold) -> usize {
+        self.permits(hold) - if hold == GateHold::Run { self.yielded as usize } else { 0 }
     }
 
     pub(super) fn holders(&self, hold: GateHold) -> impl Iterator<Item = RunId> {
@@ -180,32 +198,34 @@ impl KeyState {
 
     /// Counts the executions that the key's own limits let start. `offers` are those of the key.
     pub(super) fn startable(&self, limits: &GateLimits, offers: &[(Arc<Lane>, Turn)]) -> Startable {
-        if self.holding_trip(limits).is_some() {
-            let probe =
-                offers.iter().find(|(lane, _)| !lane.is_workflow).map(|(lane, _)| lane.need(limits.hold));
-            let count = |need| usize::from(probe == Some(need));
-            return Startable {
-                with_permit: count(Need::Token),
-                without_permit: count(Need::PermitAndToken),
-            };
-        }
-        let [new, begun] = self.ready_executions.map(|count| count as usize);
-        if new + begun == 0 || self.is_throttled() {
+        let [new, begun, yielded] = self.ready_executions.map(|count| count as usize);
+        if new + begun + yielded == 0 || self.is_throttled() {
             return Startable::default();
         }
-        let (holding, mut waiting) =
-            if limits.hold == GateHold::Run { (begun, new) } else { (0, new + begun) };
-        if limits.ordered {
+        let [holding, resuming, mut waiting] = match limits.hold {
+            _ if self.holding_trip(limits).is_some() => self.count_probes(limits, offers),
+            GateHold::Run => [begun, yielded, new],
+            GateHold::Execution => [0, 0, new + begun + yielded],
+        };
+        if limits.ordered && self.holding_trip(limits).is_none() {
             let head = self.order.first().and_then(|place| place.ready.as_ref());
             waiting = usize::from(head.is_some_and(|(lane, ..)| !lane.is_workflow));
         }
         let bucket = self.row.as_ref().map(|row| row.bucket).unwrap_or_default();
         let tokens = known_tokens(&bucket, limits.rate_of(&self.limits()));
         let with_permit = holding.min(tokens);
-        Startable {
-            with_permit,
-            without_permit: waiting.min(self.free_permits(limits)).min(tokens - with_permit),
-        }
+        let without_permit = (resuming + waiting.min(self.free_permits(limits))).min(tokens - with_permit);
+        Startable { with_permit, without_permit }
+    }
+
+    /// Counts the probes that need a token, also a place, and also a permit. One offer takes the key's turn, and one may be extra.
+    fn count_probes(&self, limits: &GateLimits, offers: &[(Arc<Lane>, Turn)]) -> [usize; 3] {
+        let is_extra =
+            |lane: &Lane| self.early_probes().is_some() && self.classes.is_extra(lane.class, limits);
+        let lanes = || offers.iter().map(|(lane, _)| lane).filter(|lane| !lane.is_workflow);
+        let probes = [false, true].map(|extra| lanes().find(|lane| is_extra(lane) == extra));
+        [Need::Token, Need::PlaceAndToken, Need::PermitAndToken]
+            .map(|need| probes.iter().flatten().filter(|lane| lane.need(limits.hold) == need).count())
     }
 
     /// Returns the run that the key would start next in each lane, if the gate's totals allow it.
@@ -214,7 +234,7 @@ impl KeyState {
         let has_permit = has_token && self.free_permits(limits) > 0;
         let is_open = |lane: &Lane| match lane.need(limits.hold) {
             Need::Nothing => true,
-            Need::Token => has_token,
+            Need::Token | Need::PlaceAndToken => has_token,
             Need::PermitAndToken => has_permit && !limits.ordered,
         };
         let firsts = std::iter::successors(self.ready.first(), |(lane, _)| self.after(lane, RANK_MAX));
@@ -232,7 +252,14 @@ impl KeyState {
 
     /// The time at which a `Tick` changes the state of the key's breaker.
     pub(super) fn breaker_timer(&self, limits: &GateLimits) -> Option<Timestamp> {
-        self.breaker()?.timer(limits.breaker.as_ref(), self.runs)
+        let (state, breaker) = (self.breaker()?, limits.breaker.as_ref());
+        let early = self.early_probes().and_then(|early| early.timer(state.holding()?, breaker?));
+        state.timer(breaker, self.runs).into_iter().chain(early).min()
+    }
+
+    /// The earliest start of the next probe, unless the breaker has given up.
+    pub(super) fn next_probe(&self, limits: &GateLimits) -> Option<Timestamp> {
+        self.trip(limits)?.next_probe((limits, limits.breaker.as_ref()?), self.early_probes(), self.classes)
     }
 
     /// The time at which a `Tick` reopens the key or, if it has no runs, deletes its row.
@@ -252,6 +279,10 @@ impl KeyState {
         self.row.as_ref()?.extension.breaker.as_deref()
     }
 
+    fn early_probes(&self) -> Option<&EarlyProbes> {
+        self.row.as_ref()?.extension.early_probes.as_deref()
+    }
+
     /// Replaces the first runs of the open lanes with those that a tripped key lets start.
     fn probes<'a>(
         &'a self,
@@ -259,10 +290,13 @@ impl KeyState {
         limits: &GateLimits,
         open: impl Iterator<Item = (&'a Arc<Lane>, ReadyRank)>,
     ) -> Vec<(&'a Arc<Lane>, ReadyRank)> {
+        let early = self.early_probes();
         if limits.ordered {
-            return open.filter(|_| trip.stage != Stage::Waiting).collect();
+            return open.filter(|(lane, _)| trip.lets_head_start(lane.class, early)).collect();
         }
-        let permits_are_shared = limits.hold == GateHold::Run && limits.total_concurrency.is_some();
+        // With early probes, a probe yields its permit.
+        let permits_are_shared =
+            limits.hold == GateHold::Run && limits.total_concurrency.is_some() && early.is_none();
         let takes_shared_permit = |lane: &Lane| permits_are_shared && !lane.has_begun;
         let (mut offered, mut candidates) = (Vec::new(), Vec::new());
         for (lane, first) in open {
@@ -270,12 +304,14 @@ impl KeyState {
                 offered.push((lane, first));
                 continue;
             }
-            let next = match trip.last_rank().filter(|last| first <= *last) {
+            let is_new =
+                !lane.has_begun && matches!(lane.class, ProbeClass::Untried | ProbeClass::Expendable);
+            let next = match trip.last_rank().filter(|last| first <= *last && !is_new) {
                 Some(last) => self.after(lane, last).filter(|(of, _)| of == lane).map(|(_, rank)| *rank),
                 None => Some(first),
             };
             let candidate = Candidate {
-                is_last_resort: !lane.can_retry,
+                class: lane.class,
                 takes_shared_permit: takes_shared_permit(lane),
                 has_had_turn: next.is_none(),
                 rank: next.unwrap_or(first),
@@ -286,7 +322,7 @@ impl KeyState {
             let Lane { is_workflow, is_suspect, required, target, .. } = &***lane;
             (is_workflow, is_suspect, required, target, takes_shared_permit(lane))
         };
-        let probes = trip.probes(candidates, self.retryable_runs, takers);
+        let probes = trip.probes(candidates, (early, self.classes), takers);
         offered.extend(probes.into_iter().map(|(probe, lane)| (lane, probe.rank)));
         offered
     }
@@ -296,7 +332,7 @@ impl KeyState {
         let last_start = self.row.as_ref().map(|row| row.last_start).unwrap_or_default();
         Turn {
             priority,
-            share: self.permits(hold) as u64 * SHARE_UNIT / u64::from(weight),
+            share: self.shared_permits(hold) as u64 * SHARE_UNIT / u64::from(weight),
             since: last_start.max((due, run.job.0)),
             due,
             run,
@@ -310,6 +346,18 @@ impl KeyState {
             return None;
         }
         self.ready.iter_from(Bound::Excluded(&(Arc::clone(lane), rank))).next()
+    }
+}
+
+impl Holding {
+    fn of(live: &ActiveRun) -> Holding {
+        if live.execution().is_some() {
+            Holding::Executing
+        } else if live.extension.yields_permit && live.executions > 0 && live.parent_state().is_none() {
+            Holding::Yielded
+        } else {
+            Holding::BetweenExecutions
+        }
     }
 }
 

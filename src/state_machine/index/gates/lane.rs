@@ -3,6 +3,7 @@
 use raftsman_domain::{GateHold, Identity};
 
 use crate::index::trackers::{Bucket, Requirement};
+use crate::schema::breaker::ProbeClass;
 use crate::schema::command::RunClass;
 use crate::schema::row::ActiveRun;
 
@@ -14,8 +15,9 @@ pub(super) struct Lane {
     pub(super) is_suspect: bool,
     pub(super) required: Requirement,
     pub(super) target: Target,
-    /// Whether the runs have retries left, so that a breaker prefers them as probes.
-    pub(super) can_retry: bool,
+    pub(super) class: ProbeClass,
+    /// Whether the runs have left their places in the gate's total to other keys.
+    pub(super) has_yielded: bool,
 }
 
 /// Which of the TaskTrackers that match the kind and the labels may take a run.
@@ -33,7 +35,15 @@ pub(super) enum Need {
     Nothing,
     /// The run holds its permit from an earlier execution.
     Token,
+    /// The run holds its permit of the key, but needs a free place in the gate's total.
+    PlaceAndToken,
     PermitAndToken,
+}
+
+impl Need {
+    pub(super) fn takes_place(self) -> bool {
+        matches!(self, Need::PlaceAndToken | Need::PermitAndToken)
+    }
 }
 
 impl Lane {
@@ -50,13 +60,15 @@ impl Lane {
             is_suspect: live.is_suspected_poison(),
             required: Requirement::of(live),
             target,
-            can_retry: live.extension.can_retry,
+            class: ProbeClass::of(live),
+            has_yielded: live.executions > 0 && live.extension.yields_permit,
         }
     }
 
     pub(super) fn need(&self, hold: GateHold) -> Need {
         match hold {
             GateHold::Execution if self.is_workflow => Need::Nothing,
+            GateHold::Run if self.has_yielded => Need::PlaceAndToken,
             GateHold::Run if self.has_begun => Need::Token,
             GateHold::Execution | GateHold::Run => Need::PermitAndToken,
         }

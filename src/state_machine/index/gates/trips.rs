@@ -36,6 +36,8 @@ pub struct TrippedKey {
     pub key: GateKey,
     pub trip: TripStatus,
     pub ready_runs: u64,
+    /// For the first key of a gate: the ready runs of the tripped keys that are too many to be listed.
+    pub unlisted_runs: u64,
     /// The number of tripped keys of the gate, including this one.
     pub tripped_keys: u64,
 }
@@ -58,6 +60,8 @@ impl GateIndex {
     /// Returns the keys of each gate that have most recently tripped or given up, the latest first.
     pub fn tripped_keys(&self) -> impl Iterator<Item = TrippedKey> {
         self.all().flat_map(|(group, name, gate)| {
+            let listed: usize = gate.latest_trips().map(|(_, state)| state.ready_runs().len()).sum();
+            let mut unlisted = gate.totals.tripped_runs - listed;
             gate.latest_trips().filter_map(move |(key, state)| {
                 Some(TrippedKey {
                     node_group: group.clone(),
@@ -65,6 +69,7 @@ impl GateIndex {
                     key: key.clone(),
                     trip: state.trip_status(&gate.limits())?,
                     ready_runs: state.ready_runs().len() as u64,
+                    unlisted_runs: std::mem::take(&mut unlisted) as u64,
                     tripped_keys: gate.totals.trips.len() as u64,
                 })
             })
@@ -111,13 +116,13 @@ impl GateState {
 
 impl KeyState {
     pub(super) fn trip_status(&self, limits: &GateLimits) -> Option<TripStatus> {
-        let (trip, breaker) = self.trip(limits).zip(limits.breaker.as_ref())?;
+        let trip = self.trip(limits)?;
         let probe = trip.last_rank().map(|(.., run)| run);
         Some(TripStatus {
             at: trip.at,
             run: trip.run,
             changed_at: trip.changed_at(),
-            next_probe: trip.next_probe(breaker),
+            next_probe: self.next_probe(limits),
             probe: probe.filter(|run| self.is_executing(*run) && !trip.has_given_up()),
             error: trip.error.clone(),
         })
@@ -127,8 +132,7 @@ impl KeyState {
 impl TripTimes {
     #[inline]
     pub(super) fn of(state: &KeyState, limits: &GateLimits) -> Option<TripTimes> {
-        let (trip, breaker) = state.trip(limits).zip(limits.breaker.as_ref())?;
-        Some(TripTimes { changed_at: trip.changed_at(), next_probe: trip.next_probe(breaker) })
+        Some(TripTimes { changed_at: state.trip(limits)?.changed_at(), next_probe: state.next_probe(limits) })
     }
 }
 

@@ -179,11 +179,12 @@ impl GateState {
     fn trip_ahead(&self, (name, key): (&GateKey, &KeyState), run: RunId, lane: &Lane) -> Option<TripStatus> {
         let limits = self.limits();
         key.holding_trip(&limits)?;
-        let is_paused = [limits.total_concurrency, limits.concurrency_of(&key.limits())].contains(&Some(0));
-        let is_closed =
-            lane.need(limits.hold) == Need::PermitAndToken && (is_paused || key.halted_by().is_some());
+        let need = lane.need(limits.hold);
+        let is_key_closed = limits.concurrency_of(&key.limits()) == Some(0) || key.halted_by().is_some();
+        let is_closed = need.takes_place() && limits.total_concurrency == Some(0)
+            || need == Need::PermitAndToken && is_key_closed;
         let is_probe = key.offers(name, &limits).iter().any(|(_, turn)| turn.rank().2 == run);
-        let is_held = lane.need(limits.hold) != Need::Nothing && !is_closed && !is_probe;
+        let is_held = need != Need::Nothing && !is_closed && !is_probe;
         is_held.then(|| key.trip_status(&limits)).flatten()
     }
 
@@ -196,14 +197,14 @@ impl GateState {
     ) -> Option<(GateCause, Vec<RunId>, Option<Timestamp>)> {
         let Some(row) = self.row() else { return Some((GateCause::Missing, Vec::new(), None)) };
         let limits = &row.limits;
-        match lane.need(limits.hold) {
+        let missing = match lane.need(limits.hold) {
             Need::Nothing => return None,
-            Need::Token => {}
-            Need::PermitAndToken => {
-                if let Some((cause, runs)) = self.missing_permit(key, run) {
-                    return Some((cause, runs, None));
-                }
-            }
+            Need::Token => None,
+            Need::PlaceAndToken => self.missing_place(),
+            Need::PermitAndToken => self.missing_permit(key, run).or_else(|| self.missing_place()),
+        };
+        if let Some((cause, runs)) = missing {
+            return Some((cause, runs, None));
         }
         if let Some(rate) = limits.rate_of(&key.limits()).filter(|_| key.is_throttled()) {
             return Some((GateCause::Rate(rate), Vec::new(), key.timer(limits)));
@@ -222,15 +223,15 @@ impl GateState {
         if let Some(ahead) = ahead.filter(|_| limits.ordered && limit != Some(0)) {
             return Some((GateCause::Order, vec![ahead]));
         }
-        if let Some(limit) = limit.filter(|_| key.free_permits(&limits) == 0) {
-            return Some((
-                GateCause::Concurrency(limit),
-                key.holders(limits.hold).take(RUNS_SHOWN_MAX).collect(),
-            ));
-        }
+        let limit = limit.filter(|_| key.free_permits(&limits) == 0)?;
+        Some((GateCause::Concurrency(limit), key.holders(limits.hold).take(RUNS_SHOWN_MAX).collect()))
+    }
+
+    fn missing_place(&self) -> Option<(GateCause, Vec<RunId>)> {
+        let limits = self.limits();
         let limit = limits.total_concurrency.filter(|_| self.free_permits() == 0)?;
         let holding = self.totals.holding.iter().filter_map(|key| self.keys.get(key));
-        let holders = holding.flat_map(|key| key.holders(limits.hold)).take(RUNS_SHOWN_MAX);
-        Some((GateCause::TotalConcurrency(limit), holders.collect()))
+        let holders = holding.flat_map(|key| key.holders(limits.hold).take(key.shared_permits(limits.hold)));
+        Some((GateCause::TotalConcurrency(limit), holders.take(RUNS_SHOWN_MAX).collect()))
     }
 }

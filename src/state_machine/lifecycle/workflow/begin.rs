@@ -112,7 +112,7 @@ pub(super) fn from_ready(
     row.extension.start_by = shard_deadline::of_children(change, &spec, &live);
     if live.extension.gate.is_some() {
         let start = change.new_id();
-        gates::on_start(change, (run, &live), start)?;
+        gates::on_start(change, (run, &mut live), start)?;
     }
     let bytes = definition.bytes();
     change.put_definition(id, definition)?;

@@ -9,12 +9,15 @@
 //!
 //! A `Tick` changes the stage, so whether a key is open depends only on rows. The delay counts from the start of the last
 //! probe. A probe that hangs, is lost or is cancelled therefore needs no handling, and cannot keep the key closed.
+//! [`EarlyProbes`] has two more delays, so that jobs that always fail cannot keep a healthy job from probing.
 //! `lifecycle::gates::breakers` stores the results, and the gate index offers the probes.
 
 use std::collections::BTreeSet;
 
 use raftsman_domain::{Breaker, GateLimits, JobId, JobSpec, Millis, RunId, Timestamp};
 use serde::{Deserialize, Serialize};
+
+use crate::schema::row::ActiveRun;
 
 /// The priority, the time in the queue and the id by which ready runs are ordered.
 type ReadyRank = (i32, Timestamp, RunId);
@@ -23,8 +26,8 @@ type ReadyRank = (i32, Timestamp, RunId);
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct KeyBreaker {
     failures: u32,
-    /// Set while all counted failures come from this run.
-    only_run: Option<RunId>,
+    /// Set while all counted failures have this [`Failure::source`].
+    only_source: Option<RunId>,
     last_failure: Timestamp,
     pub trip: Option<Trip>,
 }
@@ -57,11 +60,47 @@ pub enum Stage {
     GaveUp(Timestamp),
 }
 
+/// The delays of the runs that need not wait for the turn of a tripped key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct EarlyProbes {
+    /// The probes of untried runs that have failed. Only they double the delay of the next such run.
+    untried_failures: u32,
+    is_untried_due: bool,
+    /// The start of the last probe that could end its run. The next one is due after the longest delay.
+    last_risk: Option<Timestamp>,
+    is_risk_due: bool,
+}
+
+/// How suitable a run is as a probe, in the order of preference.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ProbeClass {
+    /// It has retries left and has not failed, so its result says most about the service.
+    Untried,
+    /// It has retries left.
+    Retried,
+    /// A failure would end it.
+    Expendable,
+    /// It is at most once.
+    Protected,
+}
+
+/// The number of a key's active runs in each [`ProbeClass`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ClassCounts(pub(crate) [u32; 4]);
+
+/// A counted failure.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Failure<'a> {
+    pub(crate) run: RunId,
+    /// Equal for the failures of what counts as one job. It need not be the id of a run.
+    pub(crate) source: RunId,
+    pub(crate) error: &'a str,
+}
+
 /// A ready run that the limits of its key let start. The order of the fields is the order of preference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Candidate {
-    /// Whether a failure would end the run.
-    pub(crate) is_last_resort: bool,
+    pub(crate) class: ProbeClass,
     /// Whether the run would keep a permit that other keys could use, for as long as the key is tripped.
     pub(crate) takes_shared_permit: bool,
     /// Whether the run comes no later than the last probe, so that its turn is in the next round.
@@ -74,23 +113,64 @@ pub(crate) fn can_retry(spec: &JobSpec, retries: u32) -> bool {
     retries < spec.retry.retries_max && !spec.extension.at_most_once && !spec.is_workflow()
 }
 
+impl ProbeClass {
+    pub(crate) fn of(live: &ActiveRun) -> ProbeClass {
+        let fields = &live.extension;
+        match fields.can_retry {
+            true if fields.is_untried => ProbeClass::Untried,
+            true => ProbeClass::Retried,
+            false if fields.is_expendable => ProbeClass::Expendable,
+            false => ProbeClass::Protected,
+        }
+    }
+
+    pub(crate) fn can_retry(self) -> bool {
+        self <= ProbeClass::Retried
+    }
+}
+
+impl ClassCounts {
+    pub(crate) fn total(self) -> u32 {
+        self.0.iter().sum()
+    }
+
+    fn has(self, class: ProbeClass) -> bool {
+        self.0[class as usize] > 0
+    }
+
+    /// Whether a run could probe without risk, now or after its backoff.
+    fn can_retry(self) -> bool {
+        self.has(ProbeClass::Untried) || self.has(ProbeClass::Retried)
+    }
+
+    /// Whether a run of this class probes besides the others, instead of taking the key's turn. Otherwise it would take every
+    /// turn once the delays are longest.
+    pub(crate) fn is_extra(self, class: ProbeClass, limits: &GateLimits) -> bool {
+        class == ProbeClass::Expendable && self.can_retry() && !limits.ordered
+    }
+}
+
 impl KeyBreaker {
-    /// Returns the state after a counted failure of `run`. One bad job must not delay others, unless they are behind it in
+    /// Returns the state after a counted failure. One bad job must not delay others, unless they are behind it in
     /// an ordered gate anyway.
     pub(crate) fn after_failure(
         before: Option<KeyBreaker>,
         (limits, breaker): (&GateLimits, &Breaker),
-        (run, error): (RunId, &str),
+        Failure { run, source, error }: Failure<'_>,
         now: Timestamp,
     ) -> KeyBreaker {
-        let mut state =
-            before.unwrap_or(KeyBreaker { failures: 0, only_run: Some(run), last_failure: now, trip: None });
+        let mut state = before.unwrap_or(KeyBreaker {
+            failures: 0,
+            only_source: Some(source),
+            last_failure: now,
+            trip: None,
+        });
         (state.failures, state.last_failure) = (state.failures.saturating_add(1), now);
-        state.only_run.take_if(|only| *only != run);
+        state.only_source.take_if(|only| *only != source);
         if let Some(trip) = &mut state.trip {
             error.clone_into(&mut trip.error);
             trip.error_of = run.job;
-        } else if state.failures >= breaker.failures && (limits.ordered || state.only_run.is_none()) {
+        } else if state.failures >= breaker.failures && (limits.ordered || state.only_source.is_none()) {
             let (error, error_of) = (error.to_owned(), run.job);
             state.trip = Some(Trip {
                 at: now,
@@ -127,14 +207,8 @@ impl KeyBreaker {
     /// The time at which [`KeyBreaker::at`] changes the state. `breaker` is `None` if the gate no longer has one.
     pub(crate) fn timer(&self, breaker: Option<&Breaker>, active_runs: u32) -> Option<Timestamp> {
         let Some(breaker) = breaker else { return Some(Timestamp::ZERO) };
-        let of_trip = self.holding().map(|trip| {
-            let give_up = trip.at + breaker.give_up_after;
-            match trip.stage {
-                Stage::Waiting => give_up.min(trip.probe_time(breaker)),
-                Stage::Due => give_up.min(trip.probe_time(breaker) + breaker.probe_max),
-                Stage::Overdue | Stage::GaveUp(_) => give_up,
-            }
-        });
+        let of_trip =
+            self.holding().map(|trip| (trip.at + breaker.give_up_after).min(trip.stage_end(breaker)));
         of_trip.into_iter().chain(self.expiry(breaker, active_runs)).min()
     }
 
@@ -154,6 +228,7 @@ impl KeyBreaker {
             trip.stage = match trip.stage {
                 Stage::GaveUp(since) => Stage::GaveUp(since),
                 _ if trip.at + breaker.give_up_after <= now => Stage::GaveUp(now),
+                stage if now < trip.stage_end(breaker) => stage,
                 Stage::Waiting => Stage::Due,
                 Stage::Due | Stage::Overdue => Stage::Overdue,
             };
@@ -177,8 +252,21 @@ impl Trip {
     }
 
     /// The earliest start of the next probe, unless the breaker has given up.
-    pub(crate) fn next_probe(&self, breaker: &Breaker) -> Option<Timestamp> {
-        (!self.has_given_up()).then(|| self.probe_time(breaker))
+    pub(crate) fn next_probe(
+        &self,
+        (limits, breaker): (&GateLimits, &Breaker),
+        early: Option<&EarlyProbes>,
+        runs: ClassCounts,
+    ) -> Option<Timestamp> {
+        let has_extra = runs.has(ProbeClass::Expendable) && runs.is_extra(ProbeClass::Expendable, limits);
+        let untried =
+            early.filter(|_| runs.has(ProbeClass::Untried)).map(|it| it.untried_time(self, breaker));
+        let risk = early.filter(|_| has_extra).map(|it| it.risk_time(self, breaker));
+        [Some(self.probe_time(breaker)), untried, risk]
+            .into_iter()
+            .flatten()
+            .min()
+            .filter(|_| !self.has_given_up())
     }
 
     /// The place of the last probe among the key's ready runs. The next turn is that of the run after it.
@@ -186,32 +274,87 @@ impl Trip {
         self.last_probe.map(|(_, rank)| rank)
     }
 
-    /// Returns the candidates of which one may start as the next probe. `takers` tells apart the candidates that different
-    /// obstacles can keep from starting. `retryable_runs` counts the key's active runs that can be retried, for which
-    /// the others wait even while they are in their backoff.
+    /// Whether the first run of an ordered key may start.
+    pub(crate) fn lets_head_start(&self, class: ProbeClass, early: Option<&EarlyProbes>) -> bool {
+        self.stage != Stage::Waiting
+            || class == ProbeClass::Untried && early.is_some_and(|it| it.is_untried_due)
+    }
+
+    /// Returns the candidates that may start as the next probe. `takers` tells apart the candidates that different obstacles can
+    /// keep from starting. Runs without retries wait for the others, even while those are in their backoff.
     pub(crate) fn probes<T, K: Ord>(
         &self,
         mut candidates: Vec<(Candidate, T)>,
-        retryable_runs: u32,
+        (early, runs): (Option<&EarlyProbes>, ClassCounts),
         takers: impl Fn(&T) -> K,
     ) -> Vec<(Candidate, T)> {
         candidates.sort_by_key(|(candidate, _)| *candidate);
-        match self.stage {
-            Stage::Waiting | Stage::GaveUp(_) => candidates.clear(),
-            Stage::Due => {
-                candidates.truncate(1);
-                candidates.retain(|(first, _)| !first.is_last_resort || retryable_runs == 0);
+        let (mut seen, mut seen_in_class) = (BTreeSet::new(), BTreeSet::new());
+        candidates.retain(|(Candidate { class, .. }, lane)| {
+            let (is_first, is_first_for_takers) = (seen.is_empty(), seen.insert(takers(lane)));
+            let is_first_in_class = seen_in_class.insert((*class, takers(lane)));
+            let has_turn = match self.stage {
+                Stage::Waiting | Stage::GaveUp(_) => false,
+                Stage::Due => is_first && (class.can_retry() || !runs.can_retry()),
+                Stage::Overdue => is_first_for_takers,
+            };
+            match (class, early.filter(|_| runs.can_retry())) {
+                (ProbeClass::Untried, Some(early)) => has_turn || early.is_untried_due && is_first_in_class,
+                (ProbeClass::Expendable, Some(early)) => early.is_risk_due && is_first_in_class,
+                (ProbeClass::Protected, Some(early)) => early.is_risk_due && has_turn,
+                (ProbeClass::Retried, _) | (_, None) => has_turn,
             }
-            Stage::Overdue => {
-                let mut seen = BTreeSet::new();
-                candidates.retain(|(_, lane)| seen.insert(takers(lane)));
-            }
-        }
+        });
         candidates
     }
 
+    fn stage_end(&self, breaker: &Breaker) -> Timestamp {
+        match self.stage {
+            Stage::Waiting => self.probe_time(breaker),
+            Stage::Due => self.probe_time(breaker) + breaker.probe_max,
+            Stage::Overdue | Stage::GaveUp(_) => Timestamp::MAX,
+        }
+    }
+
     fn probe_time(&self, breaker: &Breaker) -> Timestamp {
-        let delay = breaker.probe_initial.get().saturating_mul(1 << self.probes.min(32));
+        self.after_doublings(self.probes, breaker)
+    }
+
+    fn after_doublings(&self, doublings: u32, breaker: &Breaker) -> Timestamp {
+        let delay = breaker.probe_initial.get().saturating_mul(1 << doublings.min(32));
         self.last_probe.map_or(self.at, |(started, _)| started) + Millis::new(delay).min(breaker.probe_max)
+    }
+}
+
+impl EarlyProbes {
+    /// Records the start of a probe. See [`ClassCounts::is_extra`].
+    pub(crate) fn on_start(&mut self, class: ProbeClass, is_extra: bool, now: Timestamp) {
+        self.is_untried_due &= is_extra;
+        if !class.can_retry() {
+            (self.last_risk, self.is_risk_due) = (Some(now), false);
+        }
+    }
+
+    pub(crate) fn on_untried_failure(&mut self) {
+        (self.untried_failures, self.is_untried_due) = (self.untried_failures.saturating_add(1), false);
+    }
+
+    /// The time at which [`EarlyProbes::advance`] changes the state.
+    pub(crate) fn timer(&self, trip: &Trip, breaker: &Breaker) -> Option<Timestamp> {
+        let untried = (!self.is_untried_due).then(|| self.untried_time(trip, breaker));
+        untried.into_iter().chain((!self.is_risk_due).then(|| self.risk_time(trip, breaker))).min()
+    }
+
+    pub(crate) fn advance(&mut self, trip: &Trip, breaker: &Breaker, now: Timestamp) {
+        self.is_untried_due |= self.untried_time(trip, breaker) <= now;
+        self.is_risk_due |= self.risk_time(trip, breaker) <= now;
+    }
+
+    fn untried_time(&self, trip: &Trip, breaker: &Breaker) -> Timestamp {
+        trip.after_doublings(self.untried_failures, breaker)
+    }
+
+    fn risk_time(&self, trip: &Trip, breaker: &Breaker) -> Timestamp {
+        self.last_risk.unwrap_or(trip.at) + breaker.probe_max
     }
 }

@@ -9,7 +9,7 @@ use raftsman_domain::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::breaker::KeyBreaker;
+use super::breaker::{EarlyProbes, KeyBreaker};
 use crate::schema::level::{COMPOSITION, GATES, URL_JOBS, V0_1_3};
 
 /// The parts of one token in a [`TokenBucket`].
@@ -56,6 +56,8 @@ extension! {
     pub struct GateKeyExtension {
         /// Set from a counted failure until the next success.
         [tag 135, level 19] breaker: Option<Box<KeyBreaker>> = None,
+        /// Set while the breaker holds the key's runs back.
+        [tag 220, level 20] early_probes: Option<Box<EarlyProbes>> = None,
     }
 }
 

@@ -24,8 +24,30 @@ struct Run {
     retries_max: u32,
     ready_at: Timestamp,
     has_begun: bool,
+    has_failed: bool,
+    is_at_most_once: bool,
     execution: Option<(Push, Timestamp)>,
     is_cancelled: bool,
+}
+
+/// What a failed probe would do to a run, in the order in which a breaker prefers them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Class {
+    Untried,
+    Retried,
+    Expendable,
+    AtMostOnce,
+}
+
+impl Run {
+    fn class(&self) -> Class {
+        match (self.retries < self.retries_max, self.has_failed) {
+            _ if self.is_at_most_once => Class::AtMostOnce,
+            (true, false) => Class::Untried,
+            (true, true) => Class::Retried,
+            (false, _) => Class::Expendable,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -33,7 +55,11 @@ struct Key {
     /// The counted failures since the last success.
     failures: Vec<(RunId, Timestamp)>,
     tripped_at: Option<Timestamp>,
+    /// The probes that took the key's turn.
     probes: Vec<(RunId, Timestamp)>,
+    untried_failures: usize,
+    /// The start of the last probe that had no retries.
+    last_risk: Option<Timestamp>,
 }
 
 struct Model {
@@ -50,9 +76,16 @@ impl Key {
         self.tripped_at.is_some_and(|at| now < at + GIVE_UP_AFTER)
     }
 
-    fn next_probe(&self) -> Option<Timestamp> {
-        let delay = Millis::from_secs([10, 20, 40][self.probes.len().min(2)]);
-        self.probes.last().map(|(_, at)| *at).or(self.tripped_at).map(|last| last + delay)
+    /// When a run of this class may probe, while the key has runs with retries.
+    fn next_probe(&self, class: Class) -> Timestamp {
+        let tripped_at = self.tripped_at.expect("the key has tripped");
+        let doublings = match class {
+            Class::Untried => self.untried_failures,
+            Class::Retried => self.probes.len(),
+            Class::Expendable | Class::AtMostOnce => return self.last_risk.unwrap_or(tripped_at) + PROBE_MAX,
+        };
+        self.probes.last().map_or(tripped_at, |(_, at)| *at)
+            + Millis::from_secs([10, 20, 40][doublings.min(2)])
     }
 }
 
@@ -64,9 +97,10 @@ impl Model {
         match (operation, pick(self.runs.keys().collect()), pick(executing.map(|(id, _)| id).collect())) {
             (0..=2, ..) => {
                 let retries_max = [0, 1, 3][choice % 3];
-                let id = self
-                    .it
-                    .submit(retrying(&format!("{text}{}", self.it.machine.applied_index()), retries_max));
+                let mut spec = retrying(&format!("{text}{}", self.it.machine.applied_index()), retries_max);
+                let is_at_most_once = choice.is_multiple_of(9);
+                spec.extension.at_most_once = is_at_most_once;
+                let id = self.it.submit(spec);
                 let (has_begun, is_cancelled) = (false, false);
                 let run = Run {
                     key: text,
@@ -74,6 +108,8 @@ impl Model {
                     retries_max,
                     ready_at: now,
                     has_begun,
+                    has_failed: false,
+                    is_at_most_once,
                     execution: None,
                     is_cancelled,
                 };
@@ -103,7 +139,7 @@ impl Model {
             (12, ..) if !self.has_lost_tracker => {
                 self.has_lost_tracker = true;
                 self.it.lose_tracker();
-                self.runs.values_mut().for_each(|run| run.execution = None);
+                self.runs.retain(|_, run| run.execution.take().is_none() || !run.is_at_most_once);
             }
             (13, ..) => self.it.reopen(),
             (14, ..) if choice.is_multiple_of(4) => self.it.advance_ms(600_000),
@@ -138,6 +174,9 @@ impl Model {
             if key.failures.len() >= 2 && (self.limits.ordered || runs.len() > 1) {
                 key.tripped_at.get_or_insert(now);
             }
+            key.untried_failures +=
+                usize::from(run.class() == Class::Untried && key.tripped_at.is_some_and(|at| at < started));
+            run.has_failed = true;
         }
         if counts && run.retries < run.retries_max {
             run.retries += u32::from(!key.is_held(now));
@@ -155,10 +194,14 @@ impl Model {
         assert_eq!(BTreeSet::from_iter(pushes.iter().map(|push| push.run)), expected, "the runs that start");
         assert_eq!(startable, expected.len() as u64, "the count of the runs that can start");
         for push in pushes {
+            let has_extras = self.has_extra_probes(self.runs[&push.run].key);
             let run = self.runs.get_mut(&push.run).unwrap();
             let key = self.keys.get_mut(run.key).unwrap();
-            if key.is_held(now) {
+            if key.is_held(now) && !(has_extras && run.class() == Class::Expendable) {
                 key.probes.push((push.run, now));
+            }
+            if key.is_held(now) && run.class() >= Class::Expendable {
+                key.last_risk = Some(now);
             }
             (run.has_begun, run.execution) = (true, Some((push, now)));
         }
@@ -176,24 +219,55 @@ impl Model {
         if !key.is_held(now) {
             return holding.into_iter().chain(new.into_iter().take(free)).map(|(id, _)| *id).collect();
         }
-        let due = key.next_probe().unwrap();
         let new = new.into_iter().take(if free == 0 || self.limits.ordered { free } else { usize::MAX });
-        let is_last_try = |run: &Run| run.retries == run.retries_max;
-        let has_had_turn = |id: RunId| key.probes.last().is_some_and(|(last, _)| id <= *last);
-        let best = holding
-            .into_iter()
-            .chain(new)
-            .min_by_key(|(id, run)| (is_last_try(run), has_had_turn(**id), **id));
-        let may_sacrifice =
-            self.limits.ordered || now >= due + PROBE_MAX || active.iter().all(|(_, run)| is_last_try(run));
-        Vec::from_iter(
-            best.filter(|(_, run)| now >= due && (may_sacrifice || !is_last_try(run))).map(|(id, _)| *id),
-        )
+        let candidates = Vec::from_iter(holding.into_iter().chain(new));
+        let has_had_turn = |id: RunId, run: &Run| {
+            let takes_turns = run.has_begun || run.class() == Class::AtMostOnce;
+            takes_turns && key.probes.last().is_some_and(|(last, _)| id <= *last)
+        };
+        let first_of = |only: Option<Class>| {
+            let of_class = candidates.iter().filter(|(_, run)| only.is_none_or(|only| run.class() == only));
+            of_class.min_by_key(|(id, run)| (run.class(), has_had_turn(**id, run), **id)).copied()
+        };
+        let (has_extras, turn_at) = (self.has_extra_probes(text), key.next_probe(Class::Retried));
+        let turn = first_of(None).filter(|(_, run)| match run.class() {
+            Class::Untried => now >= key.next_probe(Class::Untried),
+            Class::Expendable if has_extras => false,
+            Class::AtMostOnce if has_extras => {
+                now >= (turn_at + PROBE_MAX).max(key.next_probe(Class::AtMostOnce))
+            }
+            Class::Retried | Class::Expendable | Class::AtMostOnce => now >= turn_at,
+        });
+        let extra = first_of(Some(Class::Expendable))
+            .filter(|_| has_extras && now >= key.next_probe(Class::Expendable));
+        let mut starts = Vec::from_iter(turn.into_iter().chain(extra));
+        // Two runs that have not begun may compete for the last permit.
+        if starts.iter().filter(|(_, run)| !run.has_begun).count() > free {
+            starts.sort_by_key(|(id, _)| **id);
+            starts.pop();
+        }
+        starts.into_iter().map(|(id, _)| *id).collect()
+    }
+
+    fn has_class(&self, text: &str, class: Class) -> bool {
+        self.runs.values().any(|run| run.key == text && run.class() == class)
+    }
+
+    /// Whether the runs without retries probe besides the others.
+    fn has_extra_probes(&self, text: &str) -> bool {
+        !self.limits.ordered && (self.has_class(text, Class::Untried) || self.has_class(text, Class::Retried))
     }
 
     fn compare(&self) {
         for (text, key) in &self.keys {
-            let next_probe = key.next_probe().filter(|_| key.is_held(self.it.now));
+            let has_extra = self.has_class(text, Class::Expendable) && self.has_extra_probes(text);
+            let classes = [
+                (Class::Untried, self.has_class(text, Class::Untried)),
+                (Class::Retried, true),
+                (Class::Expendable, has_extra),
+            ];
+            let applying = classes.into_iter().filter(|(_, applies)| *applies && key.is_held(self.it.now));
+            let next_probe = applying.map(|(class, _)| key.next_probe(class)).min();
             let trip = self.it.trip(text).map(|trip| (trip.at, trip.next_probe));
             assert_eq!(trip, key.tripped_at.map(|at| (at, next_probe)), "the trip of key {text}");
         }

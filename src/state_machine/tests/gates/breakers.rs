@@ -1,17 +1,18 @@
 //! Circuit breakers: tripping, probes, free retries, giving up, and the commands that keep or remove a breaker.
 
 use raftsman_domain::{
-    Action, Backoff, Breaker, GateHold, GateLimits, JobPatch, JobSpec, KeyLimits, Millis, RetryPolicy, RunId,
+    Action, Backoff, Breaker, GateHold, GateLimits, JobPatch, JobSpec, KeyLimits, Millis, RepeatSchedule,
+    RetryPolicy, RunId, Schedule,
 };
 
 use super::{at_gate, gated, key, ordered, per_key};
 use crate::fixture::Fixture;
 use crate::schema::command::{Complete, Reclaim, ReclaimReason};
 use crate::schema::gate::GateChange;
-use crate::schema::level::URL_JOBS;
+use crate::schema::level::{URL_JOBS, V0_1_3, V0_2_0};
 use crate::schema::reply::{Push, Rejection};
 use crate::schema::row::FinalState;
-use crate::tests::helpers::{cancel, completion, terminate};
+use crate::tests::helpers::{cancel, completion, operation, terminate};
 use crate::tests::workflows::{job, step};
 use crate::{Command, GateCause, Reply, TripStatus};
 
@@ -39,10 +40,15 @@ impl Fixture {
     /// Trips key `a` with the jobs `a1` and `a2`, of which only the first has used one of its five retries.
     fn tripped(limits: GateLimits) -> (Fixture, [RunId; 2]) {
         let mut it = Fixture::with_gate(with_breaker(limits));
-        let runs = ["a1", "a2"].map(|task| it.submit(retrying(task, 5)));
-        it.expect_results(&["a1", "a2"], Action::ExecuteException);
-        assert_eq!(runs.map(|run| it.active(run).unwrap().retries), [1, 0]);
+        let runs = it.trip_with_two_jobs();
         (it, runs)
+    }
+
+    fn trip_with_two_jobs(&mut self) -> [RunId; 2] {
+        let runs = ["a1", "a2"].map(|task| self.submit(retrying(task, 5)));
+        self.expect_results(&["a1", "a2"], Action::ExecuteException);
+        assert_eq!(runs.map(|run| self.active(run).unwrap().retries), [1, 0]);
+        runs
     }
 
     #[track_caller]
@@ -82,7 +88,7 @@ fn tripped_key_starts_only_probes_which_use_no_retries() {
     it.submit(retrying("a3", 5));
     it.submit(gated("b1"));
     it.expect_results(&["b1"], Action::ExecuteSuccess);
-    for (seconds, task) in [(10, "a1"), (20, "a2"), (40, "a3"), (40, "a1")] {
+    for (seconds, task) in [(10, "a3"), (20, "a1"), (40, "a2"), (40, "a3"), (40, "a1")] {
         it.reopen();
         it.fail_probe(seconds, task);
     }
@@ -162,9 +168,10 @@ fn probes_obey_the_limits_of_the_gate() {
 }
 
 #[test]
-fn probes_keep_to_the_permits_that_runs_hold_for_their_whole_duration() {
+fn probes_keep_to_the_permits_that_runs_hold_before_the_upgrade() {
     let limits = GateLimits { hold: GateHold::Run, total_concurrency: Some(3), ..GateLimits::default() };
-    let (mut it, _) = Fixture::tripped(limits);
+    let mut it = Fixture::with_gate_at(V0_1_3, with_breaker(limits));
+    it.trip_with_two_jobs();
     it.submit(retrying("a3", 5));
     for (seconds, task) in [(10, "a1"), (20, "a2"), (40, "a1")] {
         it.fail_probe(seconds, task);
@@ -206,9 +213,11 @@ fn ordered_key_is_tripped_and_probed_by_its_first_run_and_a_reset_lifts_no_halt(
 }
 
 #[test]
-fn run_without_retries_is_a_probe_only_if_no_other_can_be() {
+fn at_most_once_run_is_a_probe_only_if_no_other_can_be() {
     let (mut it, runs) = Fixture::tripped(GateLimits::default());
-    let last = it.submit(gated("a3"));
+    let mut once = gated("a3");
+    once.extension.at_most_once = true;
+    let last = it.submit(once);
     for (seconds, task) in [(10, "a1"), (20, "a2"), (40, "a1")] {
         it.fail_probe(seconds, task);
     }
@@ -219,6 +228,110 @@ fn run_without_retries_is_a_probe_only_if_no_other_can_be() {
     it.wait(40);
     it.fail_probe(40, "a3");
     assert_eq!(it.final_state(last), FinalState::Dead);
+}
+
+#[test]
+fn bad_jobs_delay_an_untried_run_only_by_the_first_delay() {
+    let (mut it, _) = Fixture::tripped(GateLimits::default());
+    for (seconds, task) in [(10, "a1"), (20, "a2"), (40, "a1")] {
+        it.fail_probe(seconds, task);
+    }
+    for (seconds, task) in [(10, "a3"), (20, "a4")] {
+        it.submit(retrying(task, 1));
+        assert_eq!(it.trip("a").unwrap().next_probe, Some(it.now + Millis::from_secs(seconds)));
+        it.reopen();
+        it.fail_probe(seconds, task);
+    }
+    it.submit(retrying("a5", 1));
+    let probe = it.expect_probe(40, "a5");
+    it.complete(&probe, Action::ExecuteSuccess);
+    assert_eq!(it.trip("a"), None);
+}
+
+#[test]
+fn one_run_without_retries_probes_in_each_longest_delay_besides_the_others() {
+    let (mut it, _) = Fixture::tripped(GateLimits::default());
+    it.submit_all(&["a3", "a4", "a5"]);
+    for (seconds, task) in [(10, "a1"), (20, "a2"), (10, "a3"), (30, "a1"), (10, "a4"), (30, "a2")] {
+        it.fail_probe(seconds, task);
+    }
+    let probe = it.expect_probe(10, "a5");
+    it.complete(&probe, Action::ExecuteSuccess);
+    assert_eq!(it.trip("a"), None);
+}
+
+#[test]
+fn schedule_is_one_job_and_each_triggered_run_is_another() {
+    let workflow =
+        |spec: &mut JobSpec| spec.extension.workflow = job(vec![step("x", &[])]).extension.workflow.clone();
+    let shapes: [&dyn Fn(&mut JobSpec); 2] = [&|_| {}, &workflow];
+    for (level, shape) in [V0_1_3, V0_2_0].into_iter().flat_map(|level| shapes.map(|shape| (level, shape))) {
+        let mut it = Fixture::with_gate_at(level, with_breaker(GateLimits::default()));
+        let interval = Millis::from_secs(60);
+        let schedule =
+            Schedule::Repeat(RepeatSchedule { interval, count: None, first: Some(it.now + interval) });
+        let mut spec = JobSpec { schedule, ..gated("a1") };
+        shape(&mut spec);
+        let id = it.submit(spec).job;
+        let fail = |it: &mut Fixture| {
+            let push = it.only_push();
+            it.complete(&push, Action::ExecuteException);
+        };
+        for _ in 0..2 {
+            it.wait(60);
+            fail(&mut it);
+        }
+        assert_eq!(it.trip("a").is_some(), level == V0_1_3);
+        if level == V0_2_0 {
+            it.run(Command::Trigger(operation(id)));
+            it.wait(0);
+            fail(&mut it);
+            assert!(it.trip("a").is_some());
+        }
+    }
+}
+
+#[test]
+fn waiting_run_of_a_tripped_key_leaves_its_place_in_the_total_and_needs_one_again() {
+    let mut it = Fixture::with_gate(with_breaker(GateLimits { total_concurrency: Some(1), ..ordered() }));
+    let run = it.submit(retrying("a1", 5));
+    it.expect_results(&["a1"], Action::ExecuteException);
+    let healthy = it.submit(gated("b1"));
+    it.fail_probe(3, "a1");
+    let push = it.expect_starts(&["b1"]).remove(0);
+    it.wait(10);
+    it.expect_starts(&[]);
+    assert_eq!(it.obstacle(run), Some((GateCause::TotalConcurrency(1), vec![healthy])));
+    it.change_gate(GateChange::ResetBreaker { key: key("a") });
+    it.reopen();
+    it.expect_starts(&[]);
+    it.complete(&push, Action::ExecuteSuccess);
+    it.expect_results(&["a1"], Action::ExecuteException);
+    it.submit(gated("b2"));
+    it.expect_starts(&[]);
+}
+
+#[test]
+fn trip_frees_the_places_of_all_runs_of_its_key() {
+    let limits = GateLimits { hold: GateHold::Run, total_concurrency: Some(2), ..GateLimits::default() };
+    let (mut it, _) = Fixture::tripped(limits);
+    it.submit_all(&["b1", "b2", "b3"]);
+    it.expect_starts(&["b1", "b2"]);
+}
+
+#[test]
+fn runs_of_unlisted_tripped_keys_are_counted() {
+    let mut it = Fixture::with_gate(with_breaker(GateLimits::default()));
+    for number in 0..140 {
+        let mut spec = retrying(&format!("a{number}"), 5);
+        spec.extension.gate = at_gate(&format!("key-{}", number / 2));
+        it.submit(spec);
+        let push = it.only_push();
+        it.complete(&push, Action::ExecuteException);
+    }
+    it.wait(3);
+    let keys = Vec::from_iter(it.machine.tables().indexes().gates().tripped_keys());
+    assert_eq!((keys.len(), keys.iter().map(|key| key.ready_runs + key.unlisted_runs).sum()), (64, 140));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use raftsman_domain::{
 
 use crate::Command;
 use crate::lifecycle::start;
-use crate::schema::breaker::KeyBreaker;
+use crate::schema::breaker::{Failure, KeyBreaker};
 use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
 use crate::schema::command::{RequestKey, Submit};
 use crate::schema::gate::{ChangeGate, GateChange, GateKeyRow, GateRow};
@@ -52,7 +52,12 @@ fn commands() -> Vec<Command> {
 
 fn rows() -> Vec<Row> {
     let (now, run) = (Timestamp::from_millis(1000), RunId::default());
-    let mut state = KeyBreaker::after_failure(None, (&limits(), &BREAKER), (run, "refused"), now);
+    let mut state = KeyBreaker::after_failure(
+        None,
+        (&limits(), &BREAKER),
+        Failure { run, source: run, error: "refused" },
+        now,
+    );
     state.on_start((5, now, run), now + Millis::from_secs(10));
     let states = [Some(state.clone()), state.at(Some(&BREAKER), 1, now + BREAKER.give_up_after)];
     let of_key = |state: Option<KeyBreaker>| {

@@ -63,7 +63,7 @@ fn each_cause_that_needs_a_person_sends_one_message_and_one_true_recovery() {
         .filter(|it| it.row.is_raised())
         .map(|it| it.rule.as_str())
         .collect();
-    assert_eq!(raised, ["tasktracker_offline"], "the lost TaskTracker was replaced by another");
+    assert!(raised.is_empty(), "{raised:?}, although the lost TaskTracker was replaced by another");
 }
 
 fn live_through_the_day(world: &mut World, pager: usize) {

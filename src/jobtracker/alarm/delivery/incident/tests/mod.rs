@@ -167,6 +167,22 @@ fn second_outage_is_a_new_incident_although_the_first_tasktracker_stays_offline(
 }
 
 #[test]
+fn lost_tasktracker_recovers_once_a_replacement_stays_online() {
+    let mut world = world();
+    for (start, identity) in [(20, "w2"), (60, "w3")] {
+        world.run_until(start);
+        world.start_worker("trade", identity);
+        world.run_until(start + 20);
+        world.lose_worker("trade");
+    }
+    world.run_until(200);
+    assert_eq!(labels(&world), ["WARNING"]);
+    world.start_worker("trade", "w4");
+    world.run_until(400);
+    assert_eq!(labels(&world), ["WARNING", "RECOVERED"]);
+}
+
+#[test]
 fn rate_alarm_counts_its_open_failures_and_recovers_only_after_a_success() {
     for (dismissed, resubmitted, label) in [(0, 0, "ENDED"), (2, 0, "ENDED"), (0, 2, "RECOVERED")] {
         let open = 2 - dismissed - resubmitted;

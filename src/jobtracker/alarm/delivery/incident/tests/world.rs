@@ -208,8 +208,9 @@ impl World {
         let now = EvaluationTime { monotonic: self.monotonic(), time: self.now };
         let finished = readings::finished(self.tables()).unwrap();
         self.window.sample(now.monotonic, finished);
-        let mut readings =
-            self.read(|it| ClusterReadings::of_tables(it.rows, it.health, it.indexes)).unwrap();
+        let mut readings = self
+            .read(|it| ClusterReadings::of_tables(it.rows, it.health, it.indexes, Millis::from_secs(10)))
+            .unwrap();
         readings.now = self.now;
         let failing = self.receivers.iter().filter(|receiver| receiver.schedule.failures_in_a_row() > 0);
         readings.failing_targets = failing.map(|it| (it.target.name.clone(), 1, "refused".into())).collect();
