@@ -31,7 +31,6 @@ mod endpoint;
 mod environment;
 mod excerpt;
 mod failure;
-mod failure_handler;
 mod handle;
 mod health;
 #[cfg(feature = "cli")]

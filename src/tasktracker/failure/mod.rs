@@ -2,6 +2,7 @@
 //!
 //! The hook cannot change an outcome, and delays it only briefly.
 
+mod handler;
 pub(super) mod panics;
 
 use std::borrow::Cow;

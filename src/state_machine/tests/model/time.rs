@@ -13,6 +13,7 @@ use crate::schema::row::{FinalState, SkipReason};
 impl Model {
     pub(super) fn tick(&mut self) {
         self.skip_overdue_runs();
+        self.process_due_runs_with_handlers();
         for id in self.jobs.keys().copied().collect::<Vec<_>>() {
             for number in self.jobs[&id].active_run_numbers() {
                 self.process_due_run(RunId { job: id, number });
@@ -21,6 +22,22 @@ impl Model {
             self.end_job_if_done(id);
         }
         self.lift_ended_pauses();
+    }
+
+    /// A missed deadline creates a job, whose id depends on the order in which the runs become due.
+    fn process_due_runs_with_handlers(&mut self) {
+        let mut due = Vec::new();
+        for (job, it) in &self.jobs {
+            for (number, run) in
+                it.runs.iter().filter(|(_, run)| run.spec.extension.failure_handler.is_some())
+            {
+                if let State::Waiting(until) = run.state {
+                    due.push((until, RunId { job: *job, number: *number }));
+                }
+            }
+        }
+        due.sort();
+        due.into_iter().for_each(|(_, run)| self.process_due_run(run));
     }
 
     /// Skips the ready runs whose start deadline has passed.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use raftsman_protocol::{Payload, pb};
 use serde::Serialize;
 
-use super::runner::TypedRunner;
-use super::{JobContext, JobError, JobResult, TaskTrackerBuilder};
+use crate::runner::TypedRunner;
+use crate::{JobContext, JobError, JobResult, TaskTrackerBuilder};
 
 impl TaskTrackerBuilder {
     /// Registers the function that the cluster calls when a run with a payload of type `P` has failed for good, also if it has
