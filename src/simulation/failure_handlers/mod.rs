@@ -16,7 +16,6 @@ use super::{jobs, rng::Rng};
 
 #[cfg(test)]
 pub(super) const FIRST_SEED: u64 = 1 << 36;
-#[cfg(test)]
 pub(super) const KIND: &str = "failed";
 
 #[cfg(test)]
