@@ -96,7 +96,7 @@ impl Table for MySql {
              ORDER BY seq LIMIT {PAGE_ROWS}",
             hex(cluster)
         );
-        let rows: Vec<(u64, Vec<u8>, usize, Option<Vec<u8>>)> = self.select(sql).await?;
+        let rows = self.select::<(u64, Vec<u8>, usize, Option<Vec<u8>>)>(sql).await?;
         rows.into_iter()
             .map(|(sequence, id, job_bytes, job)| {
                 Ok(WaitingRow { id: row_id(sequence, &id)?, job_bytes, job })
