@@ -29,6 +29,7 @@ type GroupCounts struct {
 	Failed    int // How many runs have ever failed permanently.
 	Dead      int // How many runs have ever used up their retries or reclaims.
 	Cancelled int // How many runs have ever been cancelled.
+	Skipped   int // How many runs have ever been skipped.
 }
 
 // Pause describes why a node group starts no jobs.

@@ -53,6 +53,16 @@ func TestEveryCallHonoursItsContext(t *testing.T) {
 	}
 }
 
+func TestCountsHaveEachFinalState(t *testing.T) {
+	t.Parallel()
+	client := raftsman.New(serve(t, func(response http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(response, `{"total":{"succeeded":1,"failed":2,"dead":3,"cancelled":4,"skipped":5}}`)
+	}))
+	counts, err := client.Group("mail").Counts(context.Background())
+	check(err)
+	equal(t, counts, raftsman.GroupCounts{Succeeded: 1, Failed: 2, Dead: 3, Cancelled: 4, Skipped: 5})
+}
+
 func TestGeneratedTaskIDsAndKeysAscend(t *testing.T) {
 	t.Parallel()
 	const submits = 50
