@@ -39,7 +39,8 @@ const systems = {
     };
     return async (payload) => {
       await queue.add("noop", payload);
-      await (nextWait ??= setImmediate().then(wait));
+      nextWait ??= setImmediate().then(wait);
+      await nextWait;
     };
   },
 };
