@@ -1,4 +1,5 @@
 /** The SDK's output to the application's log. */
+import { performance } from "./timers.js";
 
 /** The application's logger. `console`, which is the default, and winston fit as they are. */
 export interface Logger {

@@ -1,4 +1,5 @@
 /** Durations and waiting. */
+import { clearTimeout, setTimeout } from "./timers.js";
 
 /** A number of milliseconds, or a string such as `"250ms"`, `"30s"`, `"5m"` or `"1h30m"`. */
 export type Duration = number | string;

@@ -5,6 +5,7 @@ import { BACKOFF_MS_MIN } from "../http/retry.js";
 import type { Caller, Request } from "../http/transport.js";
 import { orderedId } from "../ids.js";
 import { Cancellation } from "../time.js";
+import { performance } from "../timers.js";
 import type { Carrier, PendingSubmit, Queue } from "./pending-submit.js";
 import { Window } from "./window.js";
 

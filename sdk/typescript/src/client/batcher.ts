@@ -4,15 +4,12 @@
  * The submits of one turn of the event loop share a request, so a lone submit waits for no timer. A submit is sent only when each earlier
  * one with the same order key has ended, or precedes it in the same batch.
  */
-import * as timers from "node:timers";
 import type { Fields } from "../http/json.js";
 import type { Caller } from "../http/transport.js";
+import { setImmediate } from "../timers.js";
 import { BatchSender } from "./batch-sender.js";
 import { orderKeys } from "./order.js";
 import { type Content, type Limits, PendingSubmit, type Queue } from "./pending-submit.js";
-
-/** A submit must not depend on the fake timers that an application's tests install later. */
-const { setImmediate } = timers;
 
 /** While a queue has this many unfinished batches, further submits wait and form a larger one. */
 const BATCHES_MAX = 2;

@@ -8,6 +8,7 @@ import { type Caller, isCredentialError, LONG_POLL_TIMEOUT_MS } from "../http/tr
 import type { Log } from "../logger.js";
 import { checkCloseOptions, DRAIN_TIMEOUT_MS, generateIdentity, LEAVE_TIMEOUT_MS, type Member, newMember, Recent } from "../member.js";
 import { type Duration, milliseconds, onAbort, TIMER_MS_MAX } from "../time.js";
+import { clearInterval, clearTimeout, setInterval, setTimeout } from "../timers.js";
 import { truncate } from "../worker/job-log.js";
 import type { FinalState } from "./records.js";
 

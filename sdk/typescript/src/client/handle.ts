@@ -12,6 +12,7 @@ import { ATTEMPT_TIMEOUT_MS } from "../http/transport.js";
 import type { JobOptions } from "../options.js";
 import { type StepRef, stepName } from "../steps.js";
 import { type Duration, milliseconds } from "../time.js";
+import { performance } from "../timers.js";
 import { type Api, CALL_CHECKS, type CallOptions, CHANGE_CHECKS, type ChangeOptions, PAGE_CHECKS, type PageOptions } from "./api.js";
 import {
   type Checkpoint,

@@ -2,6 +2,7 @@
 import { CallError } from "../errors.js";
 import type { Fields } from "../http/json.js";
 import { TIMER_MS_MAX } from "../time.js";
+import { clearTimeout, performance, setTimeout } from "../timers.js";
 
 /** Returns the keys that order an encoded job. Every gate counts, because only the cluster knows which gates are ordered. */
 export function orderKeys(job: Fields): string[] {

@@ -1,11 +1,8 @@
 /** A submit between its call and its outcome. Its caller can leave at any time, through its signal or its deadline. */
-import * as timers from "node:timers";
 import { CallError } from "../errors.js";
 import type { Fields } from "../http/json.js";
 import { onAbort, TIMER_MS_MAX } from "../time.js";
-
-/** A submit must not depend on the fake timers that an application's tests install later. */
-const { setTimeout, clearTimeout } = timers;
+import { clearTimeout, performance, setTimeout } from "../timers.js";
 
 export interface Limits {
   signal?: AbortSignal;

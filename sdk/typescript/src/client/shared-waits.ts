@@ -2,6 +2,7 @@
 
 import type { Caller } from "../http/transport.js";
 import { abortable, TIMER_MS_MAX } from "../time.js";
+import { clearTimeout, setTimeout } from "../timers.js";
 
 /** This many waits have a request of their own. The others share one. */
 const OWN_REQUESTS_MAX = 8;

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import * as is from "../checks/values.js";
 import { invalidArgument, messageOf } from "../errors.js";
+import { performance } from "../timers.js";
 
 /** How to reach a cluster. A setting that is left out is read from the same environment variable as in the command line. */
 export interface ConnectionOptions {

@@ -5,6 +5,8 @@
  * attempts are slow, so an idle worker costs the cluster one idle connection. Each term is reported once, so a witness with an outdated
  * view cannot keep disturbing requests.
  */
+
+import { performance, setTimeout } from "../timers.js";
 import { type EventStream, LEADER_HEADER } from "./exchange.js";
 
 /** This is far below the election timeout, and far above the duration of a request in a local network. */

@@ -3,6 +3,7 @@ import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 
 import { CallError, messageOf } from "../errors.js";
 import { PROCESS_HEADER, processNumber } from "../process.js";
 import { onAbort, type Signal } from "../time.js";
+import { performance } from "../timers.js";
 import type { Address, Credentials } from "./access.js";
 import { http, https } from "./modules.js";
 import { type AttemptLimits, ProgressTimer } from "./progress-timer.js";

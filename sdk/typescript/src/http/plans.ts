@@ -1,5 +1,6 @@
 /** The coded warnings in the plans of the cluster's responses. */
 import type { Log } from "../logger.js";
+import { performance } from "../timers.js";
 
 interface Warning {
   code: string;

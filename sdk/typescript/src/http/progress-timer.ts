@@ -1,4 +1,5 @@
 /** The timeout of one attempt, which measures the time without progress and never exceeds the caller's deadline. */
+import { clearTimeout, performance, setTimeout } from "../timers.js";
 
 export interface AttemptLimits {
   /** The longest time in which no bytes are sent or received. */

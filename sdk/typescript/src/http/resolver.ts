@@ -6,6 +6,7 @@
  */
 import dns, { type LookupAddress } from "node:dns";
 import { isIP, type LookupFunction } from "node:net";
+import { clearTimeout, performance, setTimeout } from "../timers.js";
 
 /** A lookup that takes longer is slow, and its callers use the last answer. */
 const FRESH_ANSWER_WAIT_MS = 100;

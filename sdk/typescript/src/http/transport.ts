@@ -4,6 +4,7 @@ import type { LookupFunction } from "node:net";
 import { CallError, isDenied } from "../errors.js";
 import { Log, type Logger } from "../logger.js";
 import { Cancellation, onAbort, pause, type Signal } from "../time.js";
+import { clearTimeout, performance } from "../timers.js";
 import { Access, type Address, type ConnectionOptions, type Credentials } from "./access.js";
 import { type Cluster, ElectionWatch, SUBSCRIBE_TIMEOUT_MS } from "./election.js";
 import { AttemptTimeout, dropIdleConnections, type Exchange, exchange, type HttpResponse, LEADER_HEADER, SetupError } from "./exchange.js";

@@ -7,6 +7,7 @@ import { createInterface } from "node:readline";
 import * as is from "../checks/values.js";
 import type { ConnectionOptions } from "../http/access.js";
 import { abortable } from "../time.js";
+import { clearTimeout, setTimeout } from "../timers.js";
 
 /** A running test cluster. */
 export interface TestCluster {

@@ -7,6 +7,9 @@ import type { JobDefinition } from "../definition.js";
 import { CallError } from "../errors.js";
 import { type Fields, toRecord } from "../http/json.js";
 import { type Caller, closedError, type Request } from "../http/transport.js";
+import { performance } from "../timers.js";
+import type { Worker } from "../worker/worker.js";
+import { type RecordedRun, Replay, type SubmittedFields } from "./replay.js";
 
 /** A job that a client would have submitted. */
 export interface RecordedJob<Payload = unknown> {
@@ -25,7 +28,7 @@ const ID_CHARS_MAX = 256;
 
 /**
  * Replaces the cluster in tests of code that submits jobs. The client validates and encodes them as usual, and each is accepted as a
- * new job. Nothing runs, and every call other than a submit fails with the reason `NO_CLUSTER`.
+ * new job. Nothing runs until `run` is called, and every call other than a submit fails with the reason `NO_CLUSTER`.
  *
  * ```ts
  * const transport = new RecordingTransport();
@@ -35,6 +38,8 @@ const ID_CHARS_MAX = 256;
  */
 export class RecordingTransport implements ClientTransport {
   #jobs: RecordedJob[] = [];
+  /** The jobs that `run` has not started, by their ids. */
+  readonly #unstarted = new Map<string, SubmittedFields>();
   #lastId = 0;
 
   /** The jobs in the order of their submits. A JSON or text payload is decoded, and any other is a `Buffer`. */
@@ -50,9 +55,27 @@ export class RecordingTransport implements ClientTransport {
     return Promise.all(jobs.map(async (job) => ({ ...job, payload: await decode(job) })));
   }
 
+  /**
+   * Runs the recorded jobs of the workers' node groups in order, and returns the last execution of each. That includes their retries,
+   * their failure handlers and the jobs that they submit, but no job that has run before. The workers need not be started.
+   *
+   * Delays and waits pass at once. Schedules are left out, and a workflow is an error.
+   */
+  async run(workers: Worker | Iterable<Worker>): Promise<RecordedRun[]> {
+    const replay = new Replay(workers);
+    // The iterator also reaches the jobs that are recorded meanwhile.
+    for (const [jobId, job] of this.#unstarted) {
+      if (!replay.serves(job.node_group)) continue;
+      this.#unstarted.delete(jobId);
+      await replay.run(jobId, job);
+    }
+    return replay.runs;
+  }
+
   /** Forgets the recorded jobs. */
   clear(): void {
     this.#jobs = [];
+    this.#unstarted.clear();
   }
 
   /** @internal */
@@ -81,7 +104,12 @@ export class RecordingTransport implements ClientTransport {
     if (route === "POST /v1/jobs/batch") return { results: JSON.parse(json).jobs.map((job: Fields) => this.#record(job)) };
     if (route === "POST /v1/schedules") return this.#record(JSON.parse(JSON.stringify(body)).job);
     const problem = `a client with a RecordingTransport only records submits, so it cannot respond to ${route}`;
-    throw new CallError("NO_CLUSTER", `${problem}; use runJob to test a handler, or startCluster for a real cluster`, false, false);
+    throw new CallError(
+      "NO_CLUSTER",
+      `${problem}; run the recorded jobs with its method run, or use startCluster for a real cluster`,
+      false,
+      false,
+    );
   }
 
   #record(fields: Fields): Fields {
@@ -93,6 +121,7 @@ export class RecordingTransport implements ClientTransport {
     }
     const jobId = `${++this.#lastId}.0`;
     this.#jobs.push({ jobId, kind, nodeGroup, taskId, payload: decodeUntyped(spec), spec });
+    this.#unstarted.set(jobId, fields as unknown as SubmittedFields);
     return { job_id: jobId, outcome: "ACCEPTED", revision: 1 };
   }
 }

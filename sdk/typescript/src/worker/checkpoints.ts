@@ -3,14 +3,14 @@
  * the outcome even if the job catches it. After a failure no `once` starts its function. After a stop no `once` starts and no `save`
  * stores, except for cleanup. A `once` that has started still stores its result, unless the stop has interrupted it.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import { checkCodec, checkValidator } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
 import type { Checkpoint } from "../client/records.js";
 import { type Codec, type Validator, ValueType } from "../codecs.js";
 import { Failed, messageOf, Parked, SignalTimeout } from "../errors.js";
 import { type Fields, toRecord } from "../http/json.js";
-import { type Duration, formatDuration, onAbort } from "../time.js";
+import { type Duration, formatDuration, onAbort, pause } from "../time.js";
+import { clearTimeout, performance, setTimeout } from "../timers.js";
 import type { LogWriter } from "./job-log.js";
 import { checkSignals, defaultName, isMember, type Received, toWait } from "./receive-any.js";
 import type { StepCall } from "./step-channel.js";
@@ -305,7 +305,7 @@ export class Checkpoints {
         if (!(await pauseWhile(isBlocked, ONCE_PAUSE_MS_MAX))) throw blockedBy(once);
         order.noteActivity(HEAD_START_MS);
       }
-      await (hasTurn && order.due().length > 0 ? this.#inTurn(subject, () => this.#sendWaits(subject)) : sleep(TICK_MS));
+      await (hasTurn && order.due().length > 0 ? this.#inTurn(subject, () => this.#sendWaits(subject)) : pause(TICK_MS));
     }
     // The loser of a race never settles, because nothing may be left to handle its rejection.
     return new Promise(() => {});
@@ -424,7 +424,7 @@ export class Checkpoints {
 /** Returns whether the condition became false in time. */
 async function pauseWhile(condition: () => boolean, msMax: number): Promise<boolean> {
   const deadline = performance.now() + msMax;
-  while (condition() && performance.now() < deadline) await sleep(TICK_MS);
+  while (condition() && performance.now() < deadline) await pause(TICK_MS);
   return !condition();
 }
 

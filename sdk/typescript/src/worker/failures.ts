@@ -2,6 +2,7 @@
 import { Parked, Stopped } from "../errors.js";
 import type { Log } from "../logger.js";
 import { abortable } from "../time.js";
+import { clearTimeout, setTimeout } from "../timers.js";
 import { describe } from "./causes.js";
 import type { JobContext } from "./context.js";
 import type { Completion, ExecutionScope } from "./execute.js";

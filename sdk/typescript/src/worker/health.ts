@@ -2,6 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import * as is from "../checks/values.js";
 import { messageOf } from "../errors.js";
+import { performance } from "../timers.js";
 
 /** The state of a worker for probes. */
 export interface Health {

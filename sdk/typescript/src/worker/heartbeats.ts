@@ -4,11 +4,11 @@
  * The timer shows that the event loop is running. While it is blocked, the thread repeats each worker's current poll, and ignores the jobs
  * in the response, which the cluster delivers again. The thread starts with the first job, and ends with the last worker.
  */
-import { clearInterval, setInterval } from "node:timers";
 import { MessageChannel, type MessagePort, Worker as Thread } from "node:worker_threads";
 import { messageOf } from "../errors.js";
 import type { Log } from "../logger.js";
 import { processNumber, shared } from "../process.js";
+import { clearInterval, performance, setInterval } from "../timers.js";
 import { HEARTBEAT_THREAD } from "./heartbeat-thread.js";
 
 /** A worker's part in the heartbeats. */
@@ -24,6 +24,9 @@ export interface Subscriber {
   /** Gets the monotonic times of the previous tick and of this one. Returns whether it has deadlines to watch. */
   onTick(previous: number, now: number): boolean;
 }
+
+/** The `hrtime` at which this thread's clock began. Jest gives a test a copy of `process`, and can fake the `hrtime` of that copy. */
+const CLOCK_ORIGIN_MS = Number(process.getBuiltinModule("node:process").hrtime.bigint()) / 1e6 - performance.now();
 
 const TICK_MS = 100;
 /** Waking up is most of an idle process's work, so the timer and the thread slow down once no worker has had a deadline for this long. */
@@ -92,8 +95,7 @@ class Heartbeats {
       this.#stopThread();
     };
     const { port1, port2: port } = new MessageChannel();
-    const origin = Number(process.hrtime.bigint()) / 1e6 - performance.now();
-    const workerData = { loopTick: this.#loopTick, port, origin, processNumber: processNumber() };
+    const workerData = { loopTick: this.#loopTick, port, origin: CLOCK_ORIGIN_MS, processNumber: processNumber() };
     this.#port = port1;
     try {
       this.#thread = new Thread(HEARTBEAT_THREAD, { eval: true, workerData, transferList: [port], ...withoutPreloads() });

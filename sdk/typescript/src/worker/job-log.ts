@@ -2,7 +2,9 @@
  * Buffers the log lines and progress of one execution. Lines are numbered from 1 and limited in total size. Near the limit,
  * only the most recent lines are retained, because they usually explain a failure. They are sent when the execution ends.
  */
+
 import type { LogLevel, Progress } from "../client/records.js";
+import { wallClock } from "../timers.js";
 import type { Line } from "./protocol.js";
 
 /** How long a result waits for its log lines, which a proxy may never let through. */
@@ -39,7 +41,7 @@ export class JobLog {
 
   add(level: LogLevel, text: string): void {
     if (this.#isClosed) return;
-    const line = { time: new Date().toISOString(), level, text: truncate(text, LINE_BYTES_MAX) };
+    const line = { time: new Date(wallClock()).toISOString(), level, text: truncate(text, LINE_BYTES_MAX) };
     const cost = Buffer.byteLength(line.text) + LINE_OVERHEAD;
     this.#bytes += cost;
     if (this.#bytes <= this.bytesMax * (1 - TAIL_SHARE)) {
@@ -67,7 +69,8 @@ export class JobLog {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    if (this.#droppedBytes) this.#append({ time: new Date().toISOString(), level: "WARN", text: `${this.#droppedBytes} bytes dropped` });
+    if (this.#droppedBytes)
+      this.#append({ time: new Date(wallClock()).toISOString(), level: "WARN", text: `${this.#droppedBytes} bytes dropped` });
     for (const line of this.#tail) this.#append(line);
   }
 

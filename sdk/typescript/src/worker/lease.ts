@@ -1,6 +1,7 @@
 /** A worker's lease, which the heartbeat thread extends while the event loop is blocked. All times are monotonic. */
 import type { Transport } from "../http/transport.js";
 import type { Log } from "../logger.js";
+import { performance } from "../timers.js";
 import { heartbeats, type Subscriber, sharedNumber } from "./heartbeats.js";
 
 /** The polls of an idle worker differ only in their number. The thread gets the rest again after this time, for new credentials. */

@@ -9,6 +9,7 @@ import { exceedsProxyLimit, rejectsContent } from "../http/response.js";
 import { BACKOFF_MS_MIN, delayAfter, persist } from "../http/retry.js";
 import type { Log } from "../logger.js";
 import { onAbort, pause } from "../time.js";
+import { clearTimeout, performance, setImmediate, setTimeout } from "../timers.js";
 import { limitOrigin } from "./error-origin.js";
 import type { FailStore } from "./fail-store.js";
 import { cutEnd, JobLog, LINES_WAIT_MS_MAX, truncate } from "./job-log.js";

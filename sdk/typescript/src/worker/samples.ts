@@ -1,6 +1,8 @@
 /** A worker's statistics: one sample for each minute, which polls carry until the cluster acknowledges it. */
+
 import { readdirSync } from "node:fs";
 import { formatDuration } from "../time.js";
+import { wallClock } from "../timers.js";
 import type { PollResponse } from "./protocol.js";
 
 const MINUTE_MS = 60_000;
@@ -29,7 +31,7 @@ export class Samples {
 
   constructor(
     private readonly gauges: () => Gauges,
-    private readonly clock: () => number = Date.now,
+    private readonly clock: () => number = wallClock,
   ) {
     this.#minute = this.#currentMinute();
   }

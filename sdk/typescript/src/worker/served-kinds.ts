@@ -2,6 +2,7 @@
 import type { AnyJobDefinition } from "../definition.js";
 import type { Log } from "../logger.js";
 import { shared } from "../process.js";
+import { clearTimeout, setTimeout } from "../timers.js";
 
 interface Served {
   nodeGroup: string;

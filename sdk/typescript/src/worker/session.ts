@@ -8,6 +8,7 @@ import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Response, type Transport 
 import type { Log } from "../logger.js";
 import { LEAVE_TIMEOUT_MS, type Member, Recent } from "../member.js";
 import { abortable, milliseconds } from "../time.js";
+import { performance, setImmediate, wallClock } from "../timers.js";
 import { Attempts } from "./attempts.js";
 import { type Completion, ExecutionScope, execute, type Runner } from "./execute.js";
 import type { FailStore } from "./fail-store.js";
@@ -339,7 +340,7 @@ export class Session {
     const channel = new StepChannel(this.#stepCall(push.execution, signal));
     const isDraining = () => this.#isDraining || this.#isDrainedByOperator;
     const scope = new ExecutionScope(push, { signal, log, channel, limits: this.#limits, member: this.settings.member, isDraining });
-    const execution = { push, scope, log, timeoutAt, stop, startTime: new Date().toISOString(), isBlocked: false, hasStarted: false };
+    const execution = { push, scope, log, timeoutAt, stop, startTime: new Date(wallClock()).toISOString(), isBlocked: false, hasStarted: false };
     this.#running.set(push.execution, execution);
     const start = () => {
       execution.hasStarted = true;
@@ -377,9 +378,9 @@ export class Session {
     const { execution, run_id } = push;
     this.#running.delete(execution);
     this.#ended.set(execution, undefined);
-    this.#samples.count(completion.outcome.action, Math.max(Date.now() - Date.parse(startTime), 0));
+    this.#samples.count(completion.outcome.action, Math.max(wallClock() - Date.parse(startTime), 0));
     this.#reporter.queueResult(
-      { execution, run_id, start_time: startTime, end_time: new Date().toISOString(), ...completion.outcome },
+      { execution, run_id, start_time: startTime, end_time: new Date(wallClock()).toISOString(), ...completion.outcome },
       completion.origin,
       log,
     );

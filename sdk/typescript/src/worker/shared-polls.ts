@@ -2,10 +2,10 @@
  * Combines the polls of a process's idle workers into one request. A poll that gets no response from it is sent again alone, so each
  * worker meets its own errors, and none depends on the worker whose transport was used.
  */
-import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import { AttemptTimeout } from "../http/exchange.js";
 import { path } from "../http/json.js";
 import { LONG_POLL_TIMEOUT_MS, type Response, type Transport } from "../http/transport.js";
+import { clearTimeout, setImmediate, setTimeout } from "../timers.js";
 import type { PollResponse } from "./protocol.js";
 
 /** The cluster responds to a process's polls at the same moment, so a worker that takes longer than this is busy. */

@@ -6,6 +6,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { setMaxListeners } from "node:events";
 import type { Stopped } from "../errors.js";
 import { onAbort } from "../time.js";
+import { clearTimeout, setTimeout } from "../timers.js";
 
 /** A call of `once` whose function has started. */
 export interface OnceCall {

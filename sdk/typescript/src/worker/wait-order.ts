@@ -5,6 +5,7 @@
  */
 import type { Checkpoint } from "../client/records.js";
 import type { Fields } from "../http/json.js";
+import { performance } from "../timers.js";
 
 export const RACE_ADVICE = "waits race only if they begin together; otherwise use receive with a timeout";
 export const IDLE_WARNING =

@@ -6,6 +6,7 @@ import type { Readable } from "node:stream";
 import type { Stopped } from "../../errors.js";
 import type { Fields } from "../../http/json.js";
 import { milliseconds, onAbort } from "../../time.js";
+import { clearInterval, clearTimeout, setInterval, setTimeout } from "../../timers.js";
 import type { Environment } from "../execute.js";
 import { isReturning } from "../stops.js";
 import { killDescendants, MARKER_VARIABLE } from "./descendants.js";
