@@ -26,7 +26,9 @@ CHEAT_SHEET = ROOT / "docs/reference/cheat-sheet.md"
 # The commands that install a published SDK, and those that install the checkout's.
 LOCAL_INSTALLS = {
     r"^go get (\S+/sdk/go)(@\S+)?$": r"go mod edit -require \1@v0.0.0 -replace \1=../raftsman/sdk/go",
-    r"^npm (install|i) raftsman(@\S+)?$": "npm install $(npm pack --silent ../raftsman/sdk/typescript)",
+    r"^npm (install|i) raftsman(@\S+)?( raftsman-bin)?$": "npm init -y && npm install $(npm pack --silent ../raftsman/sdk/typescript)",
+    # The test already has a cluster. The release rehearsal runs this command.
+    r"^npx raftsman dev$": "",
 }
 
 

@@ -4,7 +4,7 @@
 # `check.sh --quick` runs the QUICK_TESTS.
 set -euo pipefail
 cd "$(dirname "$0")"
-QUICK_TESTS=(admin arguments batching checkpoints client endings error-origin failures package run-job stops values)
+QUICK_TESTS=(admin arguments batching checkpoints client endings error-origin failures fake-timers package replay run-job stops values)
 if [ "${1:-}" = --quick ]; then set -- "${QUICK_TESTS[@]}"; fi
 # shellcheck source=sdk/typescript/tools.sh
 . ./tools.sh
@@ -38,12 +38,18 @@ mkdir -p "$work/module/suite/guide"
 cd "$work/module/suite"
 cp -R "$sdk/tests" .
 ln -s "$sdk/node_modules" node_modules
+ln -s "$sdk/node_modules/@nestjs" ../node_modules/@nestjs
+# The NestJS page shows parts of this application.
+cp tests/nestjs/database.ts guide
 # Each `ts` block of the guide becomes a file. A first line such as `// jobs.ts` names it, so that other blocks can import it.
 awk '/^```ts$/ { getline; file = "guide/" ($0 ~ /^\/\/ [a-z]+\.ts$/ ? $2 : "block" ++count ".ts") } /^```/ { file = "" } file { print > file }' \
     "$sdk/README.md" "$sdk"/docs/*.md
-compile --skipLibCheck
+compile --skipLibCheck --experimentalDecorators --emitDecoratorMetadata
 if [[ $# == 0 || " $* " == *" sentry "* ]]; then sentry=$(install_packages @sentry/node@11.31.0); fi
-SENTRY_MODULES=${sentry:-} SDK_DIRECTORY=$sdk PROJECTS_DIRECTORY=$work node tests/run.js "$@"
+if [[ $# == 0 || " $* " == *" jest "* ]]; then
+    jest=$(install_packages @nestjs/{common,core,platform-express,testing}@10.4.22 @nestjs/terminus@10.3.0 jest@29.7.0 typescript@5.9.3)
+fi
+JEST_MODULES=${jest:-} SENTRY_MODULES=${sentry:-} SDK_DIRECTORY=$sdk PROJECTS_DIRECTORY=$work node tests/run.js "$@"
 
 if [ $# = 0 ]; then
     "$sdk/reference.sh" "$work/reference"

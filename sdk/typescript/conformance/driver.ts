@@ -214,6 +214,7 @@ async function runWorker(command: Command): Promise<void> {
   latestWorker = worker;
   for (const schedule of command.schedules ?? []) addSchedule(worker, schedule);
   if (command.typed) serveTypedJobs(worker, write);
+  else if (!command.kinds?.length) worker.handleFallback(work, { payloadCodec: bytesCodec, resultCodec: bytesCodec });
   else for (const kind of command.kinds) worker.handle(rawJob(kind, command.at_most_once, command.secret_payload), work);
   for (const kind of command.failure_handlers ?? [])
     worker.handleFailure(rawJob(kind, command.at_most_once, command.secret_payload, `${kind}.failed`), work);

@@ -74,4 +74,11 @@ export type { FailureHook, JobFailure } from "./worker/failures.js";
 export { type Health, healthHandler } from "./worker/health.js";
 export type { Action } from "./worker/protocol.js";
 export type { Received } from "./worker/receive-any.js";
-export { type ExecutionEvent, type ScheduleOptions, Worker, type WorkerEvents, type WorkerOptions } from "./worker/worker.js";
+export {
+  type ExecutionEvent,
+  type FallbackOptions,
+  type ScheduleOptions,
+  Worker,
+  type WorkerEvents,
+  type WorkerOptions,
+} from "./worker/worker.js";

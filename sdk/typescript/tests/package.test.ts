@@ -41,6 +41,13 @@ describe("the package", { concurrency: true }, () => {
     await assert.rejects(startCluster({ binary: `${PROJECTS_DIRECTORY}/missing` }), /set RAFTSMAN_BINARY/);
   });
 
+  it("shows the tested NestJS application in its guide", () => {
+    const guide = readFileSync(`${SDK_DIRECTORY}/docs/nestjs.md`, "utf8");
+    const blocks = [...guide.matchAll(/```ts\n(\/\/ (\S+).*?)```/gs)];
+    assert.equal(blocks.length, guide.split("```ts").length - 1);
+    for (const [, code, file] of blocks) assert.equal(code, readFileSync(`${SDK_DIRECTORY}/tests/nestjs/${file}`, "utf8"));
+  });
+
   it("shows the tested recipes in its guide", () => {
     const guide = readFileSync(`${SDK_DIRECTORY}/docs/recipes.md`, "utf8");
     for (const file of readdirSync(`${SDK_DIRECTORY}/tests/recipes`)) {

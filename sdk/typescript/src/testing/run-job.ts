@@ -112,13 +112,26 @@ export async function runJob<Payload, Result, Input>(
     content_type: definition.payloadType.contentType,
     payload_base64: definition.payloadType.encode(payload).toString("base64"),
   };
+  const runner: Runner = { definition, handler: (job) => handler(job as JobContext<Payload>), middleware: options.middleware ?? [] };
+  return runExecution(runner, push, state, { ...options, timeout });
+}
+
+/** Takes the place of the cluster for one execution. */
+export async function runExecution<Result>(
+  runner: Runner,
+  push: Push,
+  state: LocalCheckpoints,
+  options: Pick<RunJobOptions, "timeout" | "signal" | "inputs" | "draining">,
+): Promise<JobRun<Result>> {
+  const { definition } = runner;
+  const { timeout } = options;
   const items: JobRun<Result>["items"] = [];
   const stop = new AbortController();
+  // This is the global timer, so that a test with fake timers can advance to the timeout.
   const timer = timeout ? setTimeout(() => stop.abort(new Stopped("TIMED_OUT")), Math.min(milliseconds(timeout), TIMER_MS_MAX)) : undefined;
   const detach = onAbort(options.signal, () => stop.abort(new Stopped("TERMINATED")));
   const log = new JobLog(DEFAULT_LIMITS.biz_log_bytes_max);
   const channel = new StepChannel(localStepCall(options.inputs ?? [], items, state));
-  const runner: Runner = { definition, handler: (job) => handler(job as JobContext<Payload>), middleware: options.middleware ?? [] };
   const isDraining = () => options.draining ?? false;
   const environment = { signal: stop.signal, log, channel, limits: DEFAULT_LIMITS, isDraining };
   const { outcome, value } = await execute(runner, new ExecutionScope(push, environment));

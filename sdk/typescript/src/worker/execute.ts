@@ -28,6 +28,14 @@ export interface Runner {
   isFailureHandler?: boolean;
 }
 
+/** The key of the fallback handler among a worker's runners. No job has this kind. */
+export const OTHER_KINDS = "";
+
+/** A failure handler's job never goes to the fallback handler, which would take it for the work itself. */
+export function runnerFor(runners: ReadonlyMap<string, Runner>, { kind, failure }: Pick<Push, "kind" | "failure">): Runner | undefined {
+  return runners.get(kind) ?? (failure ? undefined : runners.get(OTHER_KINDS));
+}
+
 export interface Environment {
   signal: AbortSignal;
   log: JobLog;

@@ -3,6 +3,7 @@ import type { AnyJobDefinition } from "../definition.js";
 import type { Log } from "../logger.js";
 import { shared } from "../process.js";
 import { clearTimeout, setTimeout } from "../timers.js";
+import { OTHER_KINDS } from "./execute.js";
 
 interface Served {
   nodeGroup: string;
@@ -40,7 +41,7 @@ function check(): void {
   for (const { nodeGroup, definitions, log } of workers) {
     for (const { kind, defaults } of definitions) {
       const key = `${defaults.nodeGroup || nodeGroup} ${kind}`;
-      if (served.has(key) || state.warned.has(key)) continue;
+      if (served.has(key) || served.has(`${defaults.nodeGroup} ${OTHER_KINDS}`) || state.warned.has(key)) continue;
       state.warned.add(key);
       const problem = `the job "${kind}" belongs to the node group "${defaults.nodeGroup}", but its worker serves "${nodeGroup}"`;
       log.write("warn", `${problem}, so this process will not run it; handle it in new Worker({ nodeGroup: "${defaults.nodeGroup}" })`);

@@ -10,7 +10,7 @@ import { LEAVE_TIMEOUT_MS, type Member, Recent } from "../member.js";
 import { abortable, milliseconds } from "../time.js";
 import { performance, setImmediate, wallClock } from "../timers.js";
 import { Attempts } from "./attempts.js";
-import { type Completion, ExecutionScope, execute, type Runner } from "./execute.js";
+import { type Completion, ExecutionScope, execute, OTHER_KINDS, type Runner, runnerFor } from "./execute.js";
 import type { FailStore } from "./fail-store.js";
 import type { WorkerState } from "./health.js";
 import type { JobLog } from "./job-log.js";
@@ -174,12 +174,13 @@ export class Session {
     const owed = [...this.#reporter.unacknowledged.keys()];
     const [kinds, draining, leave] = [[...runners.keys()], this.#isDraining, this.#isDrained()];
     const secretKinds = kinds.filter((kind) => runners.get(kind)?.definition.defaults.secretPayload);
+    const hasFallback = runners.has(OTHER_KINDS);
     const { node_group, identity, start_number } = member;
     const poll = {
       node_group,
       identity,
       start_number,
-      kinds,
+      kinds: hasFallback ? [] : kinds,
       capacity: concurrency,
       labels,
       poll_number: number,
@@ -190,6 +191,8 @@ export class Session {
       continues_at_most_once: true,
       fixed_identity: this.settings.hasFixedIdentity || undefined,
       secret_kinds: secretKinds.length > 0 ? secretKinds : undefined,
+      excludes_commands: (hasFallback && !runners.has("sh")) || undefined,
+      failure_handler_kinds: hasFallback ? kinds.filter((kind) => runners.get(kind)?.isFailureHandler) : undefined,
     };
     this.#lease.announce(poll);
     const samples = this.#samples.forPoll(leave);
@@ -318,7 +321,7 @@ export class Session {
   #accept(push: Push): void {
     const [id, slots] = [push.execution, this.#slots];
     if (this.#running.has(id) || this.#reporter.unacknowledged.has(id) || this.#reporter.returning.has(id)) return;
-    const runner = this.settings.runners.get(push.kind);
+    const runner = runnerFor(this.settings.runners, push);
     if (this.#ended.has(id)) {
       const reason = this.#ended.get(id);
       if (reason) this.#return(id, reason);
@@ -340,7 +343,16 @@ export class Session {
     const channel = new StepChannel(this.#stepCall(push.execution, signal));
     const isDraining = () => this.#isDraining || this.#isDrainedByOperator;
     const scope = new ExecutionScope(push, { signal, log, channel, limits: this.#limits, member: this.settings.member, isDraining });
-    const execution = { push, scope, log, timeoutAt, stop, startTime: new Date(wallClock()).toISOString(), isBlocked: false, hasStarted: false };
+    const execution = {
+      push,
+      scope,
+      log,
+      timeoutAt,
+      stop,
+      startTime: new Date(wallClock()).toISOString(),
+      isBlocked: false,
+      hasStarted: false,
+    };
     this.#running.set(push.execution, execution);
     const start = () => {
       execution.hasStarted = true;

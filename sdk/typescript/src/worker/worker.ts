@@ -1,12 +1,12 @@
 /** The Worker, which is the SDK's TaskTracker: its handlers, schedules and lifecycle. */
 
 import { EventEmitter } from "node:events";
-import { checkDefinition, checkHandler, JOB_CHECKS } from "../checks/jobs.js";
+import { checkCodec, checkDefinition, checkHandler, checkValidator, JOB_CHECKS } from "../checks/jobs.js";
 import * as is from "../checks/values.js";
 import { JobClient } from "../client/client.js";
 import type { RunFailure } from "../client/records.js";
 import type { PreparedJob } from "../client/submit.js";
-import { type AnyJobDefinition, defineJob, type JobDefinition } from "../definition.js";
+import { type AnyJobDefinition, type DefinitionOptions, defineJob, type JobDefinition } from "../definition.js";
 import { invalidArgument, messageOf, Parked } from "../errors.js";
 import { CONNECTION_CHECKS, type ConnectionOptions } from "../http/access.js";
 import { toRecord } from "../http/json.js";
@@ -18,7 +18,7 @@ import { hasSecretSteps, type JobOptions, withDefaults } from "../options.js";
 import { type Duration, milliseconds, onAbort } from "../time.js";
 import { describe } from "./causes.js";
 import type { FailureHandler, JobContext, JobHandler } from "./context.js";
-import type { Completion, ExecutionScope, Runner } from "./execute.js";
+import { type Completion, type ExecutionScope, OTHER_KINDS, type Runner } from "./execute.js";
 import { FailStore } from "./fail-store.js";
 import { type FailureHook, Failures } from "./failures.js";
 import { type Health, healthOf } from "./health.js";
@@ -71,6 +71,12 @@ export interface WorkerOptions extends ConnectionOptions {
 /** The options of a schedule. It needs `cron` or `every`, here or in its job definition. */
 export type ScheduleOptions = Omit<JobOptions, "taskId" | "onConflict" | "at" | "delay" | "debounce">;
 
+/** How a fallback handler decodes payloads and encodes results. Both default to JSON. */
+export type FallbackOptions<Payload = unknown, Result = unknown> = Pick<
+  DefinitionOptions<Payload, Result>,
+  "validate" | "payloadCodec" | "resultCodec" | "allowRounding"
+>;
+
 /** An execution that has ended on this worker. The cluster may not have its result yet. */
 export interface ExecutionEvent {
   kind: string;
@@ -122,6 +128,13 @@ const WORKER_CHECKS: is.Checks<WorkerOptions> = {
 };
 
 const { taskId: _taskId, onConflict: _onConflict, at: _at, delay: _delay, debounce: _debounce, ...SCHEDULE_CHECKS } = JOB_CHECKS;
+
+const FALLBACK_CHECKS: is.Checks<FallbackOptions> = {
+  validate: checkValidator,
+  payloadCodec: checkCodec,
+  resultCodec: checkCodec,
+  allowRounding: is.boolean,
+};
 
 const checkJobHandler = is.satisfying(
   "a function",
@@ -184,6 +197,11 @@ export class Worker extends EventEmitter<WorkerEvents> {
     return this.health.ready;
   }
 
+  /** @internal For running recorded jobs without a cluster. */
+  get served(): { nodeGroup: string; runners: ReadonlyMap<string, Runner> } {
+    return { nodeGroup: this.#nodeGroup(), runners: this.#runners };
+  }
+
   /** Registers the function that runs the jobs of a definition. */
   handle<Payload, Result, Input>(
     definition: JobDefinition<Payload, Result, Input>,
@@ -192,6 +210,25 @@ export class Worker extends EventEmitter<WorkerEvents> {
     this.#requireUnstarted("handle");
     checkDefinition(definition, "definition");
     checkJobHandler(handler, "handler");
+    return this.#addRunner(definition, (job) => handler(job as JobContext<Payload>));
+  }
+
+  /**
+   * Registers the function that runs all kinds without a handler of their own, except shell commands and failure handlers.
+   *
+   * ```ts
+   * new Worker({ nodeGroup: "mail" }).handleFallback<Mail>((job) => send(job.kind, job.payload));
+   * ```
+   */
+  handleFallback<Payload = unknown, Result = unknown>(
+    handler: JobHandler<Payload, Result>,
+    options: FallbackOptions<Payload, Result> = {},
+  ): this {
+    this.#requireUnstarted("handleFallback");
+    checkHandler(handler, "handler");
+    is.checkOptions(options, FALLBACK_CHECKS);
+    if (this.#runners.has(OTHER_KINDS)) throw invalidArgument("handler", "the worker already has a fallback handler; register only one");
+    const definition = { ...defineJob<Payload, Result>("the job", options), kind: OTHER_KINDS, defaults: {} };
     return this.#addRunner(definition, (job) => handler(job as JobContext<Payload>));
   }
 
@@ -269,6 +306,13 @@ export class Worker extends EventEmitter<WorkerEvents> {
     signal?.throwIfAborted();
   }
 
+  /** @internal Throws if the worker cannot be launched. A later failure goes to the log and to `health`. */
+  startInBackground(): void {
+    this.#requireOpen("start");
+    this.#ready ??= this.#launch();
+    this.#ready.catch(() => {});
+  }
+
   /**
    * Starts the worker if necessary, and resolves when it has shut down. Rejects if it failed, or was closed before the call. It
    * drains when `signal` is aborted, or when the process receives one of `processSignals`, which defaults to SIGTERM and SIGINT.
@@ -302,7 +346,8 @@ export class Worker extends EventEmitter<WorkerEvents> {
     this.#session?.drain(milliseconds(timeout ?? this.#drainTimeoutMs));
     this.#closing.abort();
     const detach = onAbort(signal, () => this.#session?.drain(0));
-    await this.#closed.finally(detach);
+    // Recorded jobs can have started child processes without a session.
+    await (this.#session ? this.#closed : this.#children.close()).finally(detach);
   }
 
   /** @internal */

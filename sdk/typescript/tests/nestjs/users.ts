@@ -1,0 +1,25 @@
+// users.ts
+import { Injectable } from "@nestjs/common";
+import { JobClient } from "raftsman";
+import { Database } from "./database.js";
+import { welcome } from "./mail.js";
+
+@Injectable()
+export class Users {
+  constructor(
+    private readonly client: JobClient,
+    private readonly db: Database,
+  ) {}
+
+  async resendWelcome(to: string) {
+    await this.client.submit(welcome, { to });
+  }
+
+  async signUp(to: string) {
+    const job = await this.client.outboxJson(welcome, { to });
+    await this.db.transaction(async (transaction) => {
+      await transaction.query("INSERT INTO users (email) VALUES ($1)", [to]);
+      await transaction.query("INSERT INTO raftsman_outbox (job) VALUES ($1)", [job]);
+    });
+  }
+}
