@@ -10,6 +10,8 @@ import java.util.Map;
 /** A finished execution that the cluster has not acknowledged yet. */
 final class Completion {
     private static final int ERROR_BYTES_MAX = 8 << 10;
+    /** The reason of a dropped execution. It is never sent. */
+    private static final String DROPPED = "DROPPED";
 
     final String token;
     /** The job log lines, which must be sent before the result or in it. */
@@ -103,6 +105,15 @@ final class Completion {
     static Completion unstarted(Execution execution, String reason) {
         return new Completion(
                 execution.token, execution.lines, true, Collections.singletonMap("reason", reason), false);
+    }
+
+    /** Gives up an execution without a word. The cluster reclaims it when the polls no longer list it. */
+    static Completion dropped(Execution execution) {
+        return unstarted(execution, DROPPED);
+    }
+
+    boolean isDropped() {
+        return returnReason().equals(DROPPED);
     }
 
     /** Returns why the execution is handed back, or an empty string if it has a result. */

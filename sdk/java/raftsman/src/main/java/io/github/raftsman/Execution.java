@@ -99,6 +99,9 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         /** Returns whether the cluster has been unreachable for so long that it may have reclaimed the executions. */
         boolean isCutOff();
 
+        /** Returns whether no other job of the process has run beside this one. */
+        boolean hasRunAlone(Execution execution);
+
         /** Signals that new log lines or progress are ready to send. */
         void signalUpdate();
 
@@ -133,6 +136,7 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
     private Completion runInScope() {
         Result result;
         Throwable thrown = null;
+        OutOfMemoryError outOfMemory;
         synchronized (this) {
             thread = Thread.currentThread();
             hasStarted = true;
@@ -142,7 +146,9 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         }
         try {
             result = runner.run(this);
+            outOfMemory = result == null ? null : SharedHeap.errorIn(result.cause());
         } catch (Throwable failure) {
+            outOfMemory = SharedHeap.errorIn(failure);
             thrown = ErrorText.printable(failure);
             result = resultOf(failure, thrown);
         }
@@ -168,15 +174,52 @@ final class Execution implements JobContext, BizLogger, ExecutionDetails {
         }
         // Clear the interrupt flag, which was meant only for the job's code.
         Thread.interrupted();
+        boolean hasFailed = reported.action() != Action.EXECUTE_SUCCESS && !reported.isParked();
+        if (hasFailed && outOfMemory != null && shouldDrop()) {
+            return drop(outOfMemory);
+        }
         lines.end();
         if (isAbandoned()) {
             return null;
         }
-        if (reported.action() == Action.EXECUTE_SUCCESS || reported.isParked()) {
+        if (!hasFailed) {
             return new Completion(this, reported, false);
         }
         JobScope.addToLogContext(failureLogContext);
         return completeFailure(thrown == null ? reported : reported.causedBy(thrown), isReturned);
+    }
+
+    /** Like {@link #run}, after the SDK's own code around the job has run out of memory. It can be repeated. */
+    Completion completeOutOfMemory(OutOfMemoryError error) {
+        synchronized (this) {
+            thread = null;
+            hasRunnerEnded = true;
+        }
+        if (failureReport != null) {
+            return failureReport.takeCompletion();
+        }
+        if (shouldDrop()) {
+            return drop(error);
+        }
+        lines.end();
+        return isAbandoned() ? null : completeFailure(resultOf(error, error).causedBy(error), isReturning());
+    }
+
+    /** An at-most-once run ends either way, and only a result can carry its error. A stop has its own outcome. */
+    private boolean shouldDrop() {
+        return !isAtMostOnce && stopReason() == null && !owner.hasRunAlone(this);
+    }
+
+    /**
+     * Leaves the execution for the cluster to reclaim. Unlike returns, reclaims are counted across all workers, so the
+     * guilty run is quarantined and finally ends.
+     */
+    private Completion drop(OutOfMemoryError error) {
+        String text = error + " while other jobs ran in the process; the execution counts as lost and uses no retry";
+        LOG.warn(this + ": " + text, error);
+        warn(text);
+        lines.end();
+        return Completion.dropped(this);
     }
 
     /** Ends an execution that was stopped before its job began. */

@@ -4,9 +4,11 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collection;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.function.IntSupplier;
 
@@ -27,7 +29,10 @@ final class ExecutionTable {
     private final Samples samples;
     private final Map<String, Execution> running = new LinkedHashMap<>();
     private final Map<String, Completion> completions = new LinkedHashMap<>();
-    /** Recently acknowledged executions. A delayed poll response can list them again, and they must not run twice. */
+    /**
+     * Recently acknowledged executions, and whether each was dropped. A delayed poll response can list them again, and
+     * they must not run twice.
+     */
     private final Map<String, Boolean> recentlyAcknowledged = new LinkedHashMap<String, Boolean>() {
         private static final long serialVersionUID = 1L;
 
@@ -36,6 +41,9 @@ final class ExecutionTable {
             return size() > RECENTLY_ACKNOWLEDGED_MAX;
         }
     };
+
+    /** Dropped executions that the cluster has delivered again. It reclaims them only after a poll has listed them. */
+    private final Set<String> redelivered = new HashSet<>();
 
     /** The completions that the reporter has not taken yet. */
     private List<Completion> finished = new ArrayList<>();
@@ -52,7 +60,6 @@ final class ExecutionTable {
         if (store != null) {
             for (Completion restored : store.load()) {
                 completions.put(restored.token, restored);
-                finished.add(restored);
             }
         }
     }
@@ -60,10 +67,19 @@ final class ExecutionTable {
     /** Adds a running execution. Returns false if it is a duplicate. */
     synchronized boolean add(Execution execution) {
         String token = execution.token;
+        if (recentlyAcknowledged.getOrDefault(token, false)) {
+            redelivered.add(token);
+        }
         if (running.containsKey(token) || completions.containsKey(token) || recentlyAcknowledged.containsKey(token)) {
             return false;
         }
-        running.put(token, execution);
+        try {
+            running.put(token, execution);
+        } catch (OutOfMemoryError e) {
+            // A map grows after it has added the entry, and no thread would run this one.
+            running.remove(token);
+            throw e;
+        }
         notifyAll();
         return true;
     }
@@ -75,14 +91,16 @@ final class ExecutionTable {
         }
         synchronized (this) {
             // Ignore the completion if the execution was already abandoned or returned.
-            Execution execution = running.remove(completion.token);
+            Execution execution = running.get(completion.token);
             if (execution != null) {
                 if (!completion.isReturned) {
                     String action = Json.text(completion.json, "action", "");
                     samples.count(action, Duration.between(execution.startTime(), Instant.now()));
                 }
-                finished.add(completion);
                 completions.put(completion.token, completion);
+                finished.add(completion);
+                // This comes last, so that the call can be repeated after an OutOfMemoryError.
+                running.remove(completion.token);
                 notifyAll();
             }
         }
@@ -115,8 +133,8 @@ final class ExecutionTable {
     void acknowledge(Collection<Completion> reported) {
         synchronized (this) {
             for (Completion completion : reported) {
+                recentlyAcknowledged.put(completion.token, completion.isDropped());
                 completions.remove(completion.token);
-                recentlyAcknowledged.put(completion.token, true);
             }
             notifyAll();
         }
@@ -140,6 +158,8 @@ final class ExecutionTable {
      */
     synchronized List<String> runningTokens() {
         List<String> tokens = new ArrayList<>(running.keySet());
+        tokens.addAll(redelivered);
+        redelivered.clear();
         for (Completion completion : completions.values()) {
             if (completion.isReturned) {
                 tokens.add(completion.token);
@@ -156,6 +176,11 @@ final class ExecutionTable {
             }
         }
         return tokens;
+    }
+
+    /** Makes {@link #takeFinished} return every completion that the cluster has not acknowledged. */
+    synchronized void requeueUnacknowledged() {
+        finished = new ArrayList<>(completions.values());
     }
 
     /** Returns the completions that were added since the last call. */

@@ -65,7 +65,7 @@ final class FailureReport {
             return null;
         }
         isCompletionTaken = true;
-        if (!thread.equals(Thread.currentThread())) {
+        if (!hooks.isEmpty() && !thread.equals(Thread.currentThread())) {
             LOG.warn("the failure hook for " + job + " has not returned; reporting the result without waiting", null);
             thread.interrupt();
         }

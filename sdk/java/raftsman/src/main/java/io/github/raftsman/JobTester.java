@@ -246,6 +246,11 @@ public final class JobTester {
         }
 
         @Override
+        public boolean hasRunAlone(Execution execution) {
+            return true;
+        }
+
+        @Override
         public void signalUpdate() {
             // The log lines are read when the job has ended.
         }

@@ -64,7 +64,10 @@ final class Reporter {
         return lastFailure;
     }
 
+    /** Starts with all unacknowledged results, so it can be called again after an error. */
     void run() throws InterruptedException {
+        postponed.clear();
+        executions.requeueUnacknowledged();
         int previousResults = 0;
         while (executions.awaitUpdate(nextAttemptAt())) {
             if (previousResults >= LOADED_RESULTS_MIN) {
@@ -121,10 +124,10 @@ final class Reporter {
     private boolean deliver(List<Completion> batch) {
         try {
             sendLines(batch);
-            if (batch.get(0).isReturned) {
-                returnExecutions(batch);
-            } else {
+            if (!batch.get(0).isReturned) {
                 complete(batch);
+            } else if (!batch.get(0).isDropped()) {
+                returnExecutions(batch);
             }
             executions.acknowledge(batch);
             poller.onReported();

@@ -218,6 +218,7 @@ public final class TaskTracker implements AutoCloseable {
         LogLevel bizLogLevel = LogLevel.DEBUG;
         Duration drainTimeout = Duration.ofSeconds(25);
         boolean stopsWithProcess = true;
+        SharedHeap heap = SharedHeap.OF_PROCESS;
         CheckpointsInTransaction checkpointsInTransaction = CheckpointsInTransaction.REJECT;
         ThreadFactory threads;
         LeaderListener leaderListener;

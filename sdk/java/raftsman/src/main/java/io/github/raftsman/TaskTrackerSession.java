@@ -139,8 +139,8 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             Threads.start(threadName("schedules"), essential(registrar::run));
         }
         Threads.start(threadName("poll"), this::poll);
-        Threads.start(threadName("report"), essential(reporter::run));
-        Threads.start(threadName("watch"), essential(this::watch));
+        Threads.start(threadName("report"), essential(() -> despiteFullHeap(reporter::run)));
+        Threads.start(threadName("watch"), essential(() -> despiteFullHeap(this::watch)));
         if (config.leaderListener != null) {
             leaderWatch = new LeaderWatch(api.pool(), config.leaderListener, threadName("leader"));
         }
@@ -168,9 +168,21 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         };
     }
 
+    /** Restarts a task that a job has left without memory. */
+    private void despiteFullHeap(Task task) throws InterruptedException {
+        while (true) {
+            try {
+                task.run();
+                return;
+            } catch (OutOfMemoryError e) {
+                config.heap.awaitMemory(e);
+            }
+        }
+    }
+
     private void poll() {
         try {
-            poller.run();
+            despiteFullHeap(poller::run);
             LOG.info("TaskTracker " + identity + " left the cluster");
         } catch (RaftsmanException e) {
             if (!api.pool().isClosed()) {
@@ -226,7 +238,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         }
     }
 
-    private void watch(Execution execution) {
+    private void watch(Execution execution) throws InterruptedException {
         execution.cancelIfCutOff();
         if (execution.isOverdue()) {
             execution.cancel("timed out after " + Json.duration(execution.timeout()), false, terminateGrace());
@@ -348,7 +360,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     }
 
     /** Hands executions that did not stop back to the cluster, so that they run elsewhere immediately. */
-    private void returnUnfinished() {
+    private void returnUnfinished() throws InterruptedException {
         for (Execution execution : executions.running()) {
             FailureReport report = execution.failureReport();
             if (report != null) {
@@ -361,9 +373,38 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     }
 
     /** The completion is null if another thread reports it. */
-    private void complete(Completion completion) {
-        if (completion != null) {
-            executions.complete(completion);
+    private void complete(Completion completion) throws InterruptedException {
+        if (completion == null) {
+            return;
+        }
+        // This cannot use despiteFullHeap, because creating a lambda needs memory.
+        while (true) {
+            try {
+                executions.complete(completion);
+                return;
+            } catch (OutOfMemoryError e) {
+                config.heap.awaitMemory(e);
+            }
+        }
+    }
+
+    /** Runs the execution on the current thread. The completion is null if another thread reports it. */
+    private Completion execute(Execution execution) throws InterruptedException {
+        config.heap.enter(execution);
+        try {
+            return executions.attempts.run(execution);
+        } catch (OutOfMemoryError error) {
+            while (true) {
+                // A stop request may have left an interrupt for the job's code.
+                Thread.interrupted();
+                try {
+                    return execution.completeOutOfMemory(error);
+                } catch (OutOfMemoryError again) {
+                    config.heap.awaitMemory(again);
+                }
+            }
+        } finally {
+            config.heap.leave();
         }
     }
 
@@ -508,14 +549,31 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             }
         }
         if (isTooLate || runner == null) {
-            executions.complete(Completion.unstarted(execution, isTooLate ? "DRAINING" : "UNKNOWN_KIND"));
+            returnUnstarted(execution, isTooLate ? "DRAINING" : "UNKNOWN_KIND");
             return;
         }
         try {
-            threads.execute(essential(() -> complete(executions.attempts.run(execution))));
+            threads.execute(essential(() -> complete(execute(execution))));
         } catch (RejectedExecutionException | OutOfMemoryError e) {
+            returnUnstarted(execution, "NO_SLOT");
             LOG.error("cannot start a thread for " + execution + "; returning it to the cluster", e);
-            executions.complete(Completion.unstarted(execution, "NO_SLOT"));
+        }
+    }
+
+    /** Waits for memory if necessary, because the execution has no thread and would keep its slot forever. */
+    private void returnUnstarted(Execution execution, String reason) {
+        while (true) {
+            try {
+                executions.complete(Completion.unstarted(execution, reason));
+                return;
+            } catch (OutOfMemoryError e) {
+                try {
+                    config.heap.awaitMemory(e);
+                } catch (InterruptedException interrupted) {
+                    Thread.currentThread().interrupt();
+                    throw e;
+                }
+            }
         }
     }
 
@@ -575,6 +633,11 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     @Override
     public boolean isCutOff() {
         return poller.isCutOff();
+    }
+
+    @Override
+    public boolean hasRunAlone(Execution execution) {
+        return config.heap.hasRunAlone(execution);
     }
 
     @Override
