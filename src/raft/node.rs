@@ -400,6 +400,11 @@ impl RaftNode {
         self.shared.health.watchdog.expect_step_within(time);
     }
 
+    /// Returns a timer for a periodic check. It fires at once, and then together with this node's other timers.
+    pub fn ticker(&self, period: Duration) -> tokio::time::Interval {
+        self.shared.health.ticker(period)
+    }
+
     pub fn metrics(&self) -> NodeMetrics {
         let mut metrics = NodeMetrics::from_openraft(&self.shared.core.metrics());
         if self.shared.health.has_term_ended(metrics.term) {

@@ -79,8 +79,7 @@ pub(super) async fn poll_voters(
     removal: Arc<RemovalTracker>,
     stop: CancellationToken,
 ) {
-    let mut ticker = tokio::time::interval(POLL_INTERVAL);
-    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ticker = health.ticker(POLL_INTERVAL);
     loop {
         tokio::select! {
             _ = ticker.tick() => {}

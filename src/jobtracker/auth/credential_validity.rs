@@ -78,7 +78,8 @@ impl UsedCredentials {
 /// Ends the calls of revoked and expired credentials, until the node stops.
 pub(crate) async fn end_invalid_credentials(tracker: JobTracker) {
     let used = &tracker.auth().used.0;
-    while tracker.stopping().run_until_cancelled(tokio::time::sleep(CHECK_EVERY)).await.is_some() {
+    let mut ticker = tracker.raft().ticker(CHECK_EVERY);
+    while tracker.stopping().run_until_cancelled(ticker.tick()).await.is_some() {
         // Copied, so that new calls do not wait for the state machine's lock behind this one.
         let credentials: Vec<Credential> = used.lock().keys().cloned().collect();
         for credential in credentials.iter().filter(|credential| credential.check(&tracker).is_err()) {

@@ -86,8 +86,7 @@ async fn hand_over_when_low(tracker: &JobTracker, measured: &Notify) {
 }
 
 async fn watch_quorum(tracker: &JobTracker) {
-    let mut ticker = tokio::time::interval(POLL_INTERVAL);
-    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ticker = tracker.raft().ticker(POLL_INTERVAL);
     loop {
         ticker.tick().await;
         let space = if tracker.leader().is_some() { quorum_space(tracker).await } else { Space::Sufficient };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use crate::JobTracker;
 
@@ -11,8 +11,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops.
 pub(crate) async fn watch(tracker: JobTracker) {
-    let mut ticker = tokio::time::interval(REFRESH_INTERVAL);
-    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticker = tracker.raft().ticker(REFRESH_INTERVAL);
     loop {
         tokio::select! {
             _ = ticker.tick() => {

@@ -24,7 +24,9 @@ impl JobTracker {
 
 async fn look_up_members(tracker: JobTracker) {
     let (mut looked_up, mut refreshed) = (BTreeSet::new(), Instant::now());
+    let mut ticker = tracker.raft().ticker(CHECK_INTERVAL);
     loop {
+        ticker.tick().await;
         if refreshed.elapsed() >= REFRESH_INTERVAL {
             looked_up.clear();
             refreshed = Instant::now();
@@ -39,6 +41,5 @@ async fn look_up_members(tracker: JobTracker) {
                 tokio::spawn(async move { drop(dialer.resolve(&address).await) });
             }
         }
-        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }

@@ -18,7 +18,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use raftsman_storage::{Latency, LogId, LogStore, NodeId, StateLatency, Vote, VoteStatus};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 pub use self::disk::DiskHealth;
 pub use self::fitness::{Fitness, Space};
@@ -90,6 +90,14 @@ impl Health {
             leader_stall: watch::Sender::default(),
             elected_term: watch::Sender::default(),
         }
+    }
+
+    /// Returns a timer that fires at once, and then at each multiple of `period` since this node started. All periodic checks thus
+    /// share their wake-ups, which are most of an idle node's CPU time.
+    pub(crate) fn ticker(&self, period: Duration) -> Interval {
+        let mut ticker = tokio::time::interval_at(self.started, period);
+        ticker.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        ticker
     }
 
     pub(crate) fn applied(&self) -> u64 {

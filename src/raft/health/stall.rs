@@ -43,8 +43,9 @@ impl Health {
 
     async fn measure_term(&self, core: &dyn RaftCore) {
         let (elected, mut warned) = (Instant::now(), None::<Instant>);
+        let mut ticker = self.ticker(self.config.heartbeat.into());
         loop {
-            tokio::time::sleep(self.config.heartbeat.into()).await;
+            ticker.tick().await;
             let (wait, cause) =
                 self.longest_wait(&NodeMetrics::from_openraft(&core.metrics()), elected.elapsed());
             let stall = if wait > self.config.stall_timeout() { wait } else { Duration::ZERO };

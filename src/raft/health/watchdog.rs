@@ -42,8 +42,9 @@ impl Health {
     /// Never returns.
     pub(crate) async fn run_watchdog(&self) {
         let tick = Duration::from(self.config.heartbeat);
+        let mut ticker = self.ticker(tick);
         loop {
-            tokio::time::sleep(tick).await;
+            ticker.tick().await;
             self.watchdog.due_in_ms.fetch_sub(signed_millis(tick), Ordering::Relaxed);
             if self.loop_stall().is_some() {
                 *self.watchdog.last_stall.lock() = Some(Instant::now());
