@@ -51,6 +51,7 @@ pub(crate) fn all(client: &JobClient, node_group: &str) -> Vec<Submit> {
             .trace("00-0123456789abcdef0123456789abcdef-0123456789abcdef-01", "a=b"),
         job().run_at(FUTURE).retry(RetryPolicy { retries_max: 3, backoff }),
         job().secret_payload(),
+        job().failure_handler("k.failed").reclaims_max(1),
         job().gate("hooks").gate_limits(
             GateLimits::new().breaker(Breaker::new(5).probe(MINUTE, HOUR).give_up_after(2 * HOUR)),
         ),

@@ -53,7 +53,8 @@ pub(crate) fn duration(line: &Value, name: &str) -> Option<Duration> {
 /// Builds a submit from the suite's description of a job.
 pub(crate) fn submit(client: &JobClient, job: &Value) -> Submit {
     let mut submit = client.submit_raw(text(job, "kind"), bytes(job, "payload_base64"));
-    submit = submit.task_id(text(job, "task_id")).node_group(text(job, "node_group"));
+    submit = job["task_id"].as_str().into_iter().fold(submit, Submit::task_id);
+    submit = submit.node_group(text(job, "node_group"));
     for (name, value) in job["params"].as_object().into_iter().flatten() {
         submit = submit.param(name, value.as_str().unwrap_or_default());
     }
@@ -80,6 +81,12 @@ pub(crate) fn submit(client: &JobClient, job: &Value) -> Submit {
     }
     if let Some(name) = job["gate"]["name"].as_str() {
         submit = submit.gate(name).gate_key(text(&job["gate"], "key")).gate_limits(gate_limits(&job["gate"]));
+    }
+    if let Some(kind) = job["failure_handler"].as_str() {
+        submit = submit.failure_handler(kind);
+    }
+    if let Some(reclaims) = job["reclaims_max"].as_u64() {
+        submit = submit.reclaims_max(u32::try_from(reclaims).expect("reclaims_max fits in a u32"));
     }
     if let Some(group) = job["feedback_group"].as_str() {
         submit = submit.feedback_to(group);

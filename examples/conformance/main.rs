@@ -111,6 +111,7 @@ async fn call(client: &JobClient, line: &Value) -> Result<Value, ClientError> {
             let job = line::submit(client, &line["job"]);
             submitted(&line["request_id"].as_str().into_iter().fold(job, Submit::request_id).await?)
         }
+        "outbox_json" => json!({ "json": line::submit(client, &line["job"]).outbox_json()? }),
         "call" => admin_calls::call(client, line).await?,
         "submit_burst" => {
             let indexes = 0..line["count"].as_u64().unwrap_or_default();

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 
 use anyhow::anyhow;
 use bytes::Bytes;
-use raftsman::JobContext;
 use raftsman::client::Feedback;
 use raftsman::domain::BizLogLevel;
 use raftsman::tasktracker::{FailedExecution, JobError, JobResult, RawRun, RawRunner};
+use raftsman::{JobContext, RunFailure};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -58,12 +58,21 @@ impl RawRunner for Function {
                 "task_id": context.task_id(), "kind": context.kind(), "params": context.params(), "attempt": context.attempt(),
                 "payload_base64": base64(&payload), "traceparent": context.trace().map(|trace| trace.traceparent),
                 "node_group": context.node_group(), "retries_left": context.retries_left(),
+                "failure": context.failure().map(describe_failure),
             }));
             let result = follow_commands(&context, lines).await;
             emit(&json!({ "event": "returned", "execution": execution }));
             result
         })
     }
+}
+
+fn describe_failure(failure: &RunFailure) -> Value {
+    json!({
+        "run_id": failure.run_id, "job_id": failure.job_id, "task_id": failure.task_id, "kind": failure.kind,
+        "cause": failure.cause().as_str_name().trim_start_matches("RUN_FAILURE_CAUSE_"), "error": failure.error,
+        "outcome_unknown": failure.outcome_unknown,
+    })
 }
 
 async fn follow_commands(context: &JobContext, mut lines: UnboundedReceiver<Value>) -> JobResult<Bytes> {

@@ -31,6 +31,17 @@ impl Payload for Secret {
     const SECRET_PAYLOAD: bool = true;
 }
 
+/// The payload of a function that has a failure handler, and may be secret and at most once.
+#[derive(Serialize, Deserialize)]
+struct Handled<const IS_PROTECTED: bool>(String);
+
+impl<const IS_PROTECTED: bool> Payload for Handled<IS_PROTECTED> {
+    const KIND: &'static str = "k";
+    const HAS_FAILURE_HANDLER: bool = true;
+    const AT_MOST_ONCE: bool = IS_PROTECTED;
+    const SECRET_PAYLOAD: bool = IS_PROTECTED;
+}
+
 pub(crate) fn start(line: Value, functions: &Functions) -> TaskTrackerHandle {
     let tracker = configure(&line, functions);
     let handle = tracker.handle();
@@ -107,6 +118,13 @@ fn configure(line: &Value, functions: &Functions) -> TaskTrackerBuilder {
             tracker = tracker.register_raw(kind, Function(functions.clone()));
         }
     }
+    if line["failure_handlers"].is_array() {
+        tracker = if line["secret_payload"] == true {
+            register_failure_handler::<true>(tracker, functions)
+        } else {
+            register_failure_handler::<false>(tracker, functions)
+        };
+    }
     tracker = match line["enforce_at_most_once"].as_bool() {
         Some(true) => tracker.enforce_at_most_once(),
         Some(false) => tracker.no_enforce_at_most_once(),
@@ -127,6 +145,17 @@ fn register_function<P: Payload>(tracker: TaskTrackerBuilder, functions: &Functi
             let result = function.run_raw(context, Bytes::new()).await?;
             JobResult::Ok(serde_json::from_slice::<Value>(&result).unwrap_or_default())
         }
+    })
+}
+
+fn register_failure_handler<const IS_PROTECTED: bool>(
+    tracker: TaskTrackerBuilder,
+    functions: &Functions,
+) -> TaskTrackerBuilder {
+    let functions = functions.clone();
+    tracker.register_failure_handler(move |context, Handled::<IS_PROTECTED>(payload), _| {
+        let function = Function(functions.clone());
+        async move { function.run_raw(context, payload.into()).await.map(drop) }
     })
 }
 
