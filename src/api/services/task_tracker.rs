@@ -96,7 +96,11 @@ impl TaskTrackerService for TaskTrackerHandler {
 
     async fn complete(&self, request: Request<pb::CompleteRequest>) -> RpcResult<pb::CompleteResponse> {
         match self.router.route(&request).await? {
-            Route::Local(_) => self.polls.complete(request.into_inner()).await.map(Response::new),
+            Route::Local(_) => {
+                let request = request.into_inner();
+                let marking = checkpoints::mark(&self.tracker, &request);
+                self.polls.complete(request, marking).await.map(Response::new)
+            }
             Route::Remote(leader) => {
                 Box::pin(
                     leader.wait(client(leader.channel()).complete(peer_calls::forwarded_request(request))),

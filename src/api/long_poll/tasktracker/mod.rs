@@ -34,7 +34,6 @@ use self::state::{EXECUTIONS_PER_CALL_MAX, SessionEnd};
 use self::wait_limit::WaitLimit;
 use crate::auth::tasktracker_scope::TrackerScope;
 use crate::common::handler_support::{invalid_argument, with_commit_timeout};
-use crate::services::workflow::checkpoints;
 use crate::streams::session_messages::{SAMPLES_PER_POLL_MAX, from_tracker};
 
 /// The maximum number of polling TaskTrackers. It matches the number that may be connected, because most poll
@@ -165,16 +164,18 @@ impl TaskTrackerPolls {
         Ok(pb::ReportResponse { logs: acks.await? })
     }
 
+    /// `marking` commits the request's marks, and is awaited only if the request is valid.
     pub(crate) async fn complete(
         &self,
         complete: pb::CompleteRequest,
+        marking: impl Future<Output = Vec<u64>>,
     ) -> Result<pb::CompleteResponse, Status> {
         let (key, scope) = self.identify(&complete.node_group, &complete.identity, complete.start_number)?;
         let pb::CompleteRequest { mut results, accepts_jobs, marks, .. } = complete;
         check_count("results", results.len())?;
         check_count("marks", marks.len())?;
         if results.is_empty() && !marks.is_empty() {
-            return Ok(pb::CompleteResponse { marked: self.mark(&key, marks).await, ..Default::default() });
+            return Ok(pb::CompleteResponse { marked: marking.await, ..Default::default() });
         }
         results.iter().try_for_each(|result| check_line_numbers("results.lines.number", &result.lines))?;
         self.fill_run_ids(&mut results);
@@ -201,25 +202,10 @@ impl TaskTrackerPolls {
             sessionless::complete(&self.tracker, &key, parsed).await
         });
         // The marks are proposed first, so that the results, which pass through the session, can still join their entry.
-        let (marked, answers) = tokio::join!(biased; self.mark(&key, marks), acks);
+        let (marked, answers) = tokio::join!(biased; marking, acks);
         let answers = answers?;
         let jobs = carrier.map(|carrier| carrier.take_jobs()).unwrap_or_default();
         Ok(pb::CompleteResponse { answers, jobs, marked })
-    }
-
-    /// Marks the runs of these executions as at most once, and returns the executions whose marks are committed.
-    async fn mark(&self, key: &TaskTrackerKey, executions: Vec<u64>) -> Vec<u64> {
-        let mark = async |execution| {
-            let request = pb::WriteCheckpointRequest {
-                node_group: key.node_group.to_string(),
-                identity: key.identity.to_string(),
-                execution,
-                operation: Some(pb::write_checkpoint_request::Operation::AtMostOnce(true)),
-                ..pb::WriteCheckpointRequest::default()
-            };
-            checkpoints::write(&self.tracker, request).await.ok().map(|written| written.execution)
-        };
-        join_all(executions.into_iter().map(mark)).await.into_iter().flatten().collect()
     }
 
     pub(crate) async fn return_executions(

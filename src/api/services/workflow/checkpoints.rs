@@ -2,6 +2,7 @@
 //! `WorkflowService.ListCheckpoints` for everyone who may see the run. Every JobTracker serves them.
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use raftsman_domain::checkpoint::limits::{NAMES_MAX, VALUE_BYTES_MAX, WAIT_MAX};
 use raftsman_domain::checkpoint::name_problem;
 use raftsman_domain::{ExecutionId, FieldError, Millis, Timestamp};
@@ -45,6 +46,26 @@ pub(crate) async fn write(
     let Reply::Checkpointed(reply) = &done.reply else { return Err(reply_error(&done)) };
     let checkpoint = reply.checkpoint.as_ref().map(|row| checkpoint(row, VALUE_BYTES_MAX));
     Ok(pb::WriteCheckpointResponse { checkpoint, park: reply.park, execution, compared_waits })
+}
+
+/// Marks the runs in the request's `marks` as at most once, and returns the executions whose marks are committed.
+pub(crate) fn mark<'a>(
+    tracker: &'a JobTracker,
+    request: &pb::CompleteRequest,
+) -> impl Future<Output = Vec<u64>> + use<'a> {
+    let (node_group, identity, marks) =
+        (request.node_group.clone(), request.identity.clone(), request.marks.clone());
+    async move {
+        let mark = |execution| pb::WriteCheckpointRequest {
+            node_group: node_group.clone(),
+            identity: identity.clone(),
+            execution,
+            operation: Some(Operation::AtMostOnce(true)),
+            ..pb::WriteCheckpointRequest::default()
+        };
+        let written = join_all(marks.into_iter().map(|execution| write(tracker, mark(execution)))).await;
+        written.into_iter().flatten().map(|written| written.execution).collect()
+    }
 }
 
 fn parse_waits(
