@@ -84,7 +84,7 @@ async fn result_carries_the_next_job_only_if_the_tasktracker_asks() {
     .await;
     assert_eq!(tasks(&carried), ["c"]);
     let third = &carried["jobs"][0]["execution"];
-    assert_eq!(executions(&api, &poll).await, [third.clone()], "no poll has listed it");
+    assert_eq!(executions(&api, &poll).await, std::slice::from_ref(third), "no poll has listed it");
     cluster.stop().await;
 }
 
