@@ -160,7 +160,7 @@ fn every_field_has_an_unambiguous_json_form() {
         }
     }
     let ids: Vec<String> = ids.into_iter().collect();
-    assert_eq!(ids.join(" "), "execution executions owed running start_number");
+    assert_eq!(ids.join(" "), "execution executions marked marks owed running start_number");
 }
 
 fn violations_of(message: &str, text: &str) -> String {
