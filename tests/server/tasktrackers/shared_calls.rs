@@ -115,3 +115,25 @@ async fn marks_travel_with_results_and_only_marked_runs_are_not_repeated() {
     assert_eq!(again.await, ["prefetched"]);
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn poll_that_is_older_than_a_marked_job_does_not_lose_it_in_a_new_session() {
+    let (cluster, api) = cluster().await;
+    let ids =
+        api.ok("Submit", json!({ "jobs": [job("g", "running"), job("g", "lost")] })).await["results"].clone();
+    let poll = |number: u64, running: Value| {
+        from("g", json!({ "capacity": 2, "poll_number": number, "running": running, "no_wait": true }))
+    };
+    let marks = executions(&api, &poll(1, json!([]))).await;
+    assert_eq!(api.ok("Complete", from("g", json!({ "marks": marks }))).await["marked"], json!(marks));
+    // Other kinds open a new session, as a new leader does.
+    for mut poll in [poll(1, json!([])), poll(2, json!([marks[0]])), poll(3, json!([marks[0]]))] {
+        poll["kinds"] = json!(["k"]);
+        assert_eq!(tasks(&api.ok("Poll", poll).await), [""; 0]);
+    }
+    api.ok("Complete", from("g", json!({ "results": success(&marks[0]) }))).await;
+    for (index, state) in ["SUCCEEDED", "DEAD"].into_iter().enumerate() {
+        assert_eq!(api.ok("Wait", json!({ "job_id": ids[index]["job_id"] })).await["state"], state);
+    }
+    cluster.stop().await;
+}

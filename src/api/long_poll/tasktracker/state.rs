@@ -57,6 +57,8 @@ struct Stop {
 pub(super) struct PollState {
     welcome: pb::Welcome,
     end_reason: Option<SessionEnd>,
+    /// The number of the poll that opened the session. Its lists can be older than the jobs of the previous session.
+    first: u64,
     /// The number of the newest poll.
     newest: u64,
     /// The sequence number of the newest poll.
@@ -127,7 +129,7 @@ impl PollState {
     /// Creates the state for a session that this poll opens.
     pub(super) fn new(poll: &pb::PollRequest) -> PollState {
         let (newest, capacity, draining) = (poll.poll_number, poll.capacity, poll.draining);
-        PollState { newest, capacity, draining, ..PollState::default() }
+        PollState { first: newest, newest, capacity, draining, ..PollState::default() }
     }
 
     pub(super) fn end_reason(&self) -> Option<&SessionEnd> {
@@ -189,7 +191,8 @@ impl PollState {
                 self.status_requested.push(execution);
             }
         }
-        let missed = std::mem::take(&mut self.status_requested).into_iter();
+        let is_current = poll.poll_number != self.first || poll.poll_number == 0;
+        let missed = self.status_requested.extract_if(.., |_| is_current);
         let missed = missed.filter(|it| !named.contains(it) && !self.jobs.contains(*it)).map(unknown);
         let missed: Vec<_> = missed.collect();
         if !missed.is_empty() {

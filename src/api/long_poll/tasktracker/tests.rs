@@ -177,6 +177,17 @@ fn queried_execution_is_unknown_only_if_the_next_poll_omits_it() {
 }
 
 #[test]
+fn poll_that_opened_the_session_does_not_show_that_an_execution_is_lost() {
+    let mut state = PollState::new(&poll(5, &[]));
+    state.receive(FromSession::Ask(pb::Ask { executions: vec![7, 8] }));
+    for _ in 0..2 {
+        assert_eq!(send_poll(&mut state, &poll(5, &[])).1, []);
+    }
+    let executions = vec![pb::ExecutionStanding { execution: 8, standing: pb::Standing::Unknown.into() }];
+    assert_eq!(send_poll(&mut state, &poll(6, &[7])).1, [ToSession::AskAnswer(pb::AskAnswer { executions })]);
+}
+
+#[test]
 fn acknowledged_result_is_cached_and_its_job_is_not_resent() {
     let mut state = PollState::new(&poll(1, &[]));
     send_poll(&mut state, &poll(1, &[]));

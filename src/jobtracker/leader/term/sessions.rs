@@ -422,10 +422,9 @@ impl LeaderState {
         let (stopped, wanted): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(_, stopped)| *stopped);
         let pushes: Vec<Push> = wanted.into_iter().map(|(push, _)| push).collect();
         if !stopped.is_empty() {
-            // The TaskTracker does not have these executions, and must not start them now.
-            let executions = stopped.into_iter().map(|(push, _)| push.execution).collect();
-            let reclaim = Reclaim { executions, reason: ReclaimReason::Unknown };
-            self.queues.push(AdmissionQueue::Completion, Command::Reclaim(reclaim), Origin::Internal);
+            // These must not be pushed again. Nor are they known to be lost: a poll cannot list a job that the response to a
+            // result has carried since.
+            send(&outbox, ToTracker::Ask(stopped.into_iter().map(|(push, _)| push.execution).collect()));
         }
         if !pushes.is_empty() {
             send(&outbox, ToTracker::Push { term: self.term, pushes });
