@@ -220,6 +220,10 @@ impl RunningNode {
                 self.stop().await;
                 return Err(Failure::Failed(error.into()));
             }
+            error = single_node::wait_for_other_members(&self.tracker) => {
+                self.stop().await;
+                return Err(Failure::Failed(error.into()));
+            }
             ended = &mut self.client_port => {
                 let ended = ended.context("the client port panicked")?;
                 return ended.context("the client port closed").map_err(Failure::from);

@@ -4,6 +4,7 @@
 //! lost, running workers and clients therefore accept its leader, and take none of its executions for an earlier one.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use raftsman_domain::{Clock as _, Identity, Role, Scope, SystemClock, TokenId};
 use raftsman_platform::input_file::read_small_text;
@@ -11,9 +12,9 @@ use raftsman_state_machine::schema::token::{NewToken, TokenExtension};
 use raftsman_storage::data_dir::is_data_dir;
 use raftsman_storage::new_cluster::{self, BootstrapError};
 
-use crate::NodeOptions;
 use crate::node_state::auth::ADMIN_TOKEN_ID;
 use crate::node_state::token_format::TokenText;
+use crate::{JobTracker, NodeOptions};
 
 /// Where the first admin token comes from.
 #[derive(Clone, Debug)]
@@ -27,6 +28,8 @@ pub enum FirstToken {
 pub enum SingleNodeError {
     #[error("auth.first_token_file {} {problem}", path.display())]
     TokenFile { path: PathBuf, problem: String },
+    #[error("auth.mode is token, so nobody could use it; set auth.first_token or auth.first_token_file")]
+    NoToken,
     #[error(transparent)]
     Disk(#[from] BootstrapError),
 }
@@ -34,10 +37,13 @@ pub enum SingleNodeError {
 /// Creates the cluster, unless the data directory has been used before.
 ///
 /// # Errors
-/// Fails if the token file is unusable, the directory has other files, or the disk fails.
+/// Fails if a required token is missing or unusable, the directory has other files, or the disk fails.
 pub async fn create_cluster(options: &NodeOptions, token: Option<FirstToken>) -> Result<(), SingleNodeError> {
     if is_data_dir(&options.data_dir) {
         return Ok(());
+    }
+    if options.tokens && token.is_none() {
+        return Err(SingleNodeError::NoToken);
     }
     let token = token.map(FirstToken::read).transpose()?.map(admin_token);
     let now = SystemClock.wall();
@@ -50,6 +56,28 @@ pub async fn create_cluster(options: &NodeOptions, token: Option<FirstToken>) ->
         "created a new cluster, because node.single is set and the data directory was empty"
     );
     Ok(())
+}
+
+/// A member of a larger cluster was started with `node.single`.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "node.single is set, but this cluster has other members, so a lost disk would start a second cluster; replace that setting with node.join"
+)]
+pub struct OtherMembers;
+
+/// Returns only if the node has `node.single` although its cluster has grown. Raft reports the members shortly after its start.
+pub async fn wait_for_other_members(tracker: &JobTracker) -> OtherMembers {
+    if !tracker.options().single {
+        return std::future::pending().await;
+    }
+    let mut ticker = tracker.raft().ticker(Duration::from_secs(1));
+    loop {
+        ticker.tick().await;
+        let metrics = tracker.raft().metrics();
+        if metrics.voters.len() + metrics.learners.len() > 1 {
+            return OtherMembers;
+        }
+    }
 }
 
 /// Reads a token that the operator has chosen. The error does not quote it.

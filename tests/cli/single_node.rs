@@ -95,11 +95,14 @@ fn setting_leaves_an_existing_directory_alone_and_must_go_before_the_cluster_gro
     let (code, _, stderr) = capture(&mut single.command(&add));
     assert!(code != 0 && stderr.contains("replace that setting with node.join"), "{stderr}");
     process.kill();
-    let _process = single.start(&mut single.jobtracker(&join));
+    let mut process = single.start(&mut single.jobtracker(&join));
     single.ok(&add);
     wait::until("the new node to have the job", || {
         capture(&mut second.command("job list -o id")).1.trim() == job
     });
+    process.kill();
+    let (code, _, stderr) = capture(&mut single.jobtracker(flags));
+    assert!(code != 0 && stderr.contains("this cluster has other members"), "{stderr}");
 }
 
 #[test]
@@ -110,6 +113,7 @@ fn unsafe_settings_and_unusable_tokens_create_nothing() {
         ("--single --join n1:5871", "cannot be combined with node.join"),
         ("--single --set listen.client=0.0.0.0:5870", "set listen.insecure = true only if"),
         ("--single --set auth.first_token_file=token", "no token would be required"),
+        ("--single --set auth.mode=token", "nobody could use it"),
         ("--set auth.mode=token --set auth.first_token_file=token", "applies only with node.single"),
         ("--single --set auth.mode=token --set auth.first_token=hunter2", "is not a token"),
         ("--single --set auth.mode=token --set auth.first_token_file=token", "is not a token"),

@@ -416,7 +416,7 @@ fn auth(config: &Config) -> Vec<Constraint> {
         (
             config.node.single || !(has_text || has_file),
             key,
-            "applies only with node.single; remove it, because `raftsman cluster init` prints the first token".into(),
+            "applies only with node.single; remove it. An existing cluster keeps its tokens, and `raftsman cluster init` prints the first of a new one".into(),
         ),
     ]);
     let wrong = config.auth.script_kinds.iter().filter_map(|kind| Kind::new(kind).err());
