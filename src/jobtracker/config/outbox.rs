@@ -69,6 +69,9 @@ fn scope_part<T: FromStr<Err = FieldError> + Ord>(
         let list = lists
             .get(name)
             .ok_or_else(|| format!("has no entry for outbox {name}; add {name}=FIRST+SECOND"))?;
+        if list.contains(',') {
+            return Err(format!("has a comma for outbox {name}; separate the values with +"));
+        }
         let values: Result<Vec<T>, FieldError> = list.split('+').map(|value| value.trim().parse()).collect();
         let mut values =
             values.map_err(|error| format!("has a value for outbox {name} that {}", error.problem))?;
@@ -128,6 +131,7 @@ mod tests {
         let cases = [
             ("shop=/s", "", "shop=k"),
             ("shop=/s", "shop=g", "shop="),
+            ("shop=/s", "shop=g", "shop=k,l"),
             ("shop=/s", "shop=g bank=g", "shop=k"),
             ("shop=/s shop=/t", "shop=g", "shop=k"),
             ("shop=postgres://app:hunter2@db/shop", "shop=g", "shop=k"),
@@ -137,6 +141,7 @@ mod tests {
         expect_test::expect![[r#"
             outbox.node_groups: has no entry for outbox shop; add shop=FIRST+SECOND
             outbox.kinds: has a value for outbox shop that is empty; give 1 to 64 printable characters
+            outbox.kinds: has a comma for outbox shop; separate the values with +
             outbox.node_groups: names outbox bank, which is not in outbox.url_files
             outbox.url_files: has two entries for outbox shop; remove one
             outbox.url_files: names no file for outbox shop; put the URL into a file, and give its path
