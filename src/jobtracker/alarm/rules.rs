@@ -196,10 +196,10 @@ fn dead_runs(findings: &mut Findings<'_>, groups: &BTreeMap<NodeGroup, FinishedC
     for (group, finished) in groups.iter().filter(|(_, finished)| finished.dead > 0) {
         let text = match finished.dead {
             1 => format!(
-                "1 run in node group {group} is dead (no retries or reclaims left); check its job log"
+                "1 run in node group {group} has recently become DEAD (no retries or reclaims left); check its job log"
             ),
             dead => format!(
-                "{dead} runs in node group {group} are dead (no retries or reclaims left); check \
+                "{dead} runs in node group {group} have recently become DEAD (no retries or reclaims left); check \
              their job logs"
             ),
         };

@@ -172,7 +172,7 @@ fn a_dead_run_is_an_alarm_at_once_and_names_how_many() {
     let row = harness.rows.values().next().unwrap();
     assert_eq!(
         row.reading.text,
-        "2 runs in node group trade are dead (no retries or reclaims left); check their job logs"
+        "2 runs in node group trade have recently become DEAD (no retries or reclaims left); check their job logs"
     );
     assert_eq!((row.reading.value, row.reading.severity), (2, AlarmSeverity::Warning));
 }
