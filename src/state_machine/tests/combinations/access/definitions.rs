@@ -84,6 +84,9 @@ impl Generator<'_> {
             }
             _ => {}
         }
+        if self.has_composition && self.dice.seed % 6 == 5 {
+            open.extension.failure_handler = Some(kind(HANDLER));
+        }
         let steps = self.steps();
         let mut restricted = JobSpec { secret_params: secret(SECRET), ..open.clone() };
         open.secret_params = secret("shared");
