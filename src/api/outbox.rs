@@ -198,7 +198,7 @@ fn verdict(reply: &SubmitReply) -> Verdict {
 
 fn describe(denial: &Rejection) -> String {
     format!(
-        "{}; an outbox acts as a token with the scope of outbox.node_groups and outbox.kinds",
+        "{}; an outbox acts as a token with the scope of outbox.node_groups and outbox.kinds, which must also list failure handlers",
         rejection_error(denial)
     )
 }

@@ -62,8 +62,10 @@ fn running_worker_accepts_the_cluster_that_replaces_a_lost_disk() {
     let mut first = start();
     let upgrade = single.ok("cluster finish-upgrade");
     assert!(upgrade.contains("unchanged"), "a new cluster has the newest feature level: {upgrade}");
-    let _worker =
-        Process::spawn("worker", &mut single.command("tasktracker run --runner shell --script-from-payload"));
+    let _worker = Process::spawn(
+        "worker",
+        &mut single.command("tasktracker run -g default --runner shell --script-from-payload"),
+    );
     let run = || {
         single.ok("job submit sh --payload printenv --wait --raw --task-id env");
         let id = single.ok("job list -o id");
