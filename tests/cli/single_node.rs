@@ -67,7 +67,7 @@ fn running_worker_accepts_the_cluster_that_replaces_a_lost_disk() {
         &mut single.command("tasktracker run -g default --runner shell --script-from-payload"),
     );
     let run = || {
-        single.ok("job submit sh --payload printenv --wait --raw --task-id env");
+        single.ok("job submit sh --payload true --wait");
         let id = single.ok("job list -o id");
         id.split('.').next().and_then(|index| index.parse::<u64>().ok()).expect("there is one job")
     };

@@ -335,9 +335,15 @@ fn run_cancelled_before_its_push_arrived_is_not_pushed_again() {
     assert!(matches!(term.cancel("a"), Reply::Cancelled(_)));
 
     let mut term = term.next();
-    let (_, mut inbox) = term.hello(&[]);
+    let (stream, mut inbox) = term.hello(&[]);
     term.commit();
-    assert_eq!(pushed(&mut inbox), [], "a cancelled run must not be pushed");
+    let asked = std::iter::from_fn(|| inbox.try_recv().ok()).filter_map(|message| match message {
+        ToTracker::Push { .. } => panic!("a cancelled run must not be pushed"),
+        ToTracker::Ask(executions) => Some(executions),
+        _ => None,
+    });
+    term.receive(stream, FromTracker::Unknown(asked.flatten().collect()));
+    term.commit();
     let machine = term.machine.read();
     assert_eq!(machine.tables().indexes().executing(), 0, "the run must have reached its final state");
 }
