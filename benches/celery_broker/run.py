@@ -21,7 +21,12 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from python_harness import ROOT, SDK
 from python_harness.arguments import executable, positive_int
 from python_harness.cluster import ClusterOptions, running_cluster
-from python_harness.peer_servers import add_redis_replicas, describe_host, reason_to_skip, start_redis
+from python_harness.peer_servers import (
+    add_redis_replicas,
+    describe_host,
+    reason_to_skip,
+    start_redis,
+)
 from python_kit import HOST, Processes, exit_on_signals, reserve_port, run
 from workflow_peers.installation import PYTHON
 

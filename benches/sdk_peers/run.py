@@ -30,7 +30,17 @@ from python_kit import exit_on_signals
 
 from sdk_peers import workloads
 from sdk_peers.client import Load
-from sdk_peers.systems import BUILDS, FLOOR, LANGUAGES, PEER_OF, RAFTSMAN, RELEASE, SIDES, WAITING_PEER, System
+from sdk_peers.systems import (
+    BUILDS,
+    FLOOR,
+    LANGUAGES,
+    PEER_OF,
+    RAFTSMAN,
+    RELEASE,
+    SIDES,
+    WAITING_PEER,
+    System,
+)
 from sdk_peers.targets import Ratios, print_targets, ratios_of
 
 WORKLOADS = ("speed", "slots", "isolation", "memory", "queues")

@@ -15,10 +15,11 @@ from pathlib import Path
 
 from applications import APPLICATIONS
 from deployment import TIMEOUT, Commit, Deployment
-from outbox import outbox_configuration
 from python_kit import exit_on_signals, time_limit
 from suite.real import RealCluster
 from verification import schedules, verify
+
+from outbox import outbox_configuration
 
 #: The exit statuses of a worker that has drained. The JVM reports SIGTERM as 143 even after a clean shutdown.
 _DRAINED = (0, 143)

@@ -16,9 +16,10 @@ from pathlib import Path
 from typing import Any
 
 import psycopg
-from outbox import outbox_configuration
 from python_kit import exit_on_signals, time_limit
 from suite.real import RealCluster
+
+from outbox import outbox_configuration
 
 _GUIDE = Path(__file__).parents[2] / "sdk/java/docs"
 #: The pages, and a declaration in each block to copy.
