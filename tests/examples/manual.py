@@ -58,7 +58,10 @@ def main(raftsman: Path, work: Path) -> int:
         server.execute("create database manual")
     log = folder / "application.log"
     configuration = outbox_configuration(folder, "manual", _GROUP, "invoice.send")
-    with RealCluster(raftsman, folder / "cluster", configuration) as cluster, psycopg.connect(dbname="manual", autocommit=True) as database:
+    with (
+        RealCluster(raftsman, folder / "cluster", configuration) as cluster,
+        psycopg.connect(dbname="manual", autocommit=True) as database,
+    ):
         database.execute(cluster.command("outbox", "schema", "postgres"))
         database.execute(_SCHEMA)
         database.execute(f"select pg_advisory_lock({_LOCK})")

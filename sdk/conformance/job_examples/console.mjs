@@ -32,6 +32,7 @@ const EXAMPLES = {
     on_recovery: false, failures_in_a_row: '2', running_longer_than: '1h', no_success_for: '1d', finish_within: '4h', report_on: 'OUTPUT',
   },
   careful: { when: 'repeat', interval: '1h', fixed_delay: true, counts_skipped: true, at_most_once: true },
+  handled: { failure_handler: 'k.failed', reclaims_max: '1' },
   manual: { when: 'on_demand' },
   shards: { sharding: 'shards', shards: '2', parallel: '1', tolerate: '1' },
   auto: { sharding: 'auto_shards' },
