@@ -165,7 +165,4 @@ if [ ! -s "$archive" ]; then
     rm -rf "$cache"/build.*
     build
 fi
-# The linker searches this directory first. The binary then runs on hosts whose libstdc++ is older than the compiler's.
-runtime=$("$cxx" -print-file-name=libstdc++.a)
-[ ! -f "$runtime" ] || [ -e "$dir/libstdc++.a" ] || ln -sf "$runtime" "$dir/libstdc++.a"
 echo "$dir"
