@@ -178,7 +178,7 @@ copy_go_sdk() {
 sdk_typescript() {
     local package=$work/typescript version sdk
     mkdir "$package"
-    cp -R "$root"/sdk/typescript/{src,*.json,*.sh} "$package"
+    cp -R "$root"/sdk/typescript/{src,*.json,*.mjs,*.sh} "$package"
     "$package/build.sh" package
     for version in "$PREVIOUS_RELEASE" current; do
         sdk=$(sdk_folder "$version" typescript "$package")
