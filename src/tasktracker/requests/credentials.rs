@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use raftsman_domain::http_request::{HttpRequest, TextSource};
 use reqwest::header::{COOKIE, HeaderMap, HeaderName, HeaderValue};
 
-use super::policy::Lines;
+use super::secret_file::Lines;
 
 pub(super) struct CredentialHeaders {
     pub(super) headers: HeaderMap,

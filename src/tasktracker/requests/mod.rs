@@ -11,6 +11,7 @@ mod message;
 mod policy;
 mod prefix;
 mod response;
+mod secret_file;
 mod signing;
 #[cfg(test)]
 mod tests;

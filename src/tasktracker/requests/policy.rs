@@ -1,30 +1,24 @@
 //! The operator's rules: which URLs jobs may call, and which credentials and signing keys belong to each URL.
 
-use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::sync::Arc;
 
 use raftsman_domain::FieldError;
 use raftsman_net::http_client::is_localhost;
-use raftsman_platform::input_file;
 use reqwest::Url;
 
 use super::RequestOptions;
 use super::credentials::CredentialHeaders;
 use super::prefix::{UrlPrefix, has_user, may_climb};
+use super::secret_file::{Parse, SecretFile};
 use super::signing::SigningKeys;
-
-/// The largest file of credentials or keys. Servers accept no more headers than this.
-const FILE_BYTES_MAX: usize = 64 << 10;
-
-/// The lines of a file that are neither blank nor comments, each with its number.
-pub(super) type Lines<'a> = [(usize, &'a str)];
 
 #[derive(Debug)]
 pub(super) struct Policy {
     allowed: Vec<UrlPrefix>,
     allows_loopback: bool,
-    credentials: Vec<(UrlPrefix, CredentialHeaders)>,
-    signing_keys: Vec<(UrlPrefix, SigningKeys)>,
+    credentials: Vec<(UrlPrefix, SecretFile<CredentialHeaders>)>,
+    signing_keys: Vec<(UrlPrefix, SecretFile<SigningKeys>)>,
 }
 
 impl Policy {
@@ -71,11 +65,11 @@ impl Policy {
         Err(why)
     }
 
-    pub(super) fn credentials(&self, url: &Url) -> Option<&CredentialHeaders> {
+    pub(super) fn credentials(&self, url: &Url) -> Option<Arc<CredentialHeaders>> {
         most_specific(&self.credentials, url)
     }
 
-    pub(super) fn signing_keys(&self, url: &Url) -> Option<&SigningKeys> {
+    pub(super) fn signing_keys(&self, url: &Url) -> Option<Arc<SigningKeys>> {
         most_specific(&self.signing_keys, url)
     }
 
@@ -89,9 +83,9 @@ impl Policy {
     fn bind<T>(
         &self,
         files: &[(String, PathBuf)],
-        parse: fn(&Lines<'_>) -> Result<T, String>,
-    ) -> Result<Vec<(UrlPrefix, T)>, String> {
-        let mut bound: Vec<(UrlPrefix, T)> = Vec::new();
+        parse: Parse<T>,
+    ) -> Result<Vec<(UrlPrefix, SecretFile<T>)>, String> {
+        let mut bound: Vec<(UrlPrefix, SecretFile<T>)> = Vec::new();
         for (text, path) in files {
             let prefix = UrlPrefix::parse(text)?;
             if !self.allows(prefix.url()) && !self.allowed.iter().any(|allowed| prefix.covers(allowed.url()))
@@ -101,8 +95,9 @@ impl Policy {
             if bound.iter().any(|(other, _)| other.covers(prefix.url()) && prefix.covers(other.url())) {
                 return Err(format!("{prefix} is given twice; put its lines into one file"));
             }
-            let value = read(path, parse).map_err(|problem| format!("{}: {problem}", path.display()))?;
-            bound.push((prefix, value));
+            let file =
+                SecretFile::open(path, parse).map_err(|problem| format!("{}: {problem}", path.display()))?;
+            bound.push((prefix, file));
         }
         Ok(bound)
     }
@@ -112,15 +107,7 @@ fn is_http(url: &Url) -> bool {
     matches!(url.scheme(), "http" | "https")
 }
 
-fn most_specific<'a, T>(bound: &'a [(UrlPrefix, T)], url: &Url) -> Option<&'a T> {
+fn most_specific<T>(bound: &[(UrlPrefix, SecretFile<T>)], url: &Url) -> Option<Arc<T>> {
     let covering = bound.iter().filter(|(prefix, _)| prefix.covers(url));
-    covering.max_by_key(|(prefix, _)| prefix.specificity()).map(|(_, value)| value)
-}
-
-fn read<T>(path: &Path, parse: fn(&Lines<'_>) -> Result<T, String>) -> Result<T, String> {
-    let text = File::open(path)
-        .and_then(|file| input_file::utf8_text(&input_file::read(file, FILE_BYTES_MAX)?))
-        .map_err(|error| format!("cannot be read: {error}"))?;
-    let lines = (1..).zip(text.lines().map(str::trim));
-    parse(&Vec::from_iter(lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))))
+    covering.max_by_key(|(prefix, _)| prefix.specificity()).map(|(_, file)| file.current())
 }

@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring::{digest, hmac};
 
-use super::policy::Lines;
+use super::secret_file::Lines;
 
 /// The lengths of a key that the specification allows.
 const KEY_BYTES: std::ops::RangeInclusive<usize> = 24..=64;

@@ -57,6 +57,30 @@ async fn most_specific_prefix_supplies_the_credentials_and_the_keys() {
 }
 
 #[tokio::test]
+async fn next_call_uses_a_changed_file_unless_that_is_unusable() {
+    let (server, directory) = (Server::start(|_| reply(200, "", "")).await, TempDir::new().unwrap());
+    let options = RequestOptions {
+        credentials: vec![file(&directory, server.url("/"), "x-key: first")],
+        signing_keys: vec![file(&directory, server.url("/"), OLD_KEY)],
+        ..allowing(&[server.url("/")])
+    };
+    let (runner, headers, keys) =
+        (RequestRunner::new(&options).unwrap(), &options.credentials[0].1, &options.signing_keys[0].1);
+    let key_and_signatures = async || {
+        get(&runner, server.url("/")).await;
+        let received = server.last();
+        (received.headers["x-key"].clone(), received.headers["webhook-signature"].split(' ').count())
+    };
+    assert_eq!(key_and_signatures().await, ("first".into(), 1));
+    std::fs::write(headers, "x-key: other").unwrap();
+    std::fs::write(keys, [OLD_KEY, NEW_KEY].join("\n")).unwrap();
+    assert_eq!(key_and_signatures().await, ("other".into(), 2));
+    std::fs::write(headers, "").unwrap();
+    std::fs::remove_file(keys).unwrap();
+    assert_eq!(key_and_signatures().await, ("other".into(), 2));
+}
+
+#[tokio::test]
 async fn header_values_outside_ascii_are_sent_as_utf8() {
     let (server, directory) = (Server::start(|_| reply(200, "", "")).await, TempDir::new().unwrap());
     let credentials = vec![file(&directory, server.url("/"), "X-Key: clé")];
