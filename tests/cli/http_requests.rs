@@ -137,7 +137,7 @@ fn explain_prints_the_command_of_a_worker_that_makes_the_waiting_call() {
     let command = format!("tasktracker run -g calls --allow-url {}/", receiver.origin);
     assert!(explanation.contains(&format!("`raftsman {command}`")), "{explanation}");
     let list = dev.ok("job list -g calls -o json");
-    assert!(list.contains(&format!("\"GET {}/200\"", receiver.origin)), "{list}");
+    assert!(list.contains(&format!("\"GET {}\"", receiver.origin)), "{list}");
     let _worker = Process::spawn("advised worker", &mut dev.command(&words(&command)));
     assert_eq!(dev.ok(&format!("job wait {} --raw", id.trim())), "done");
 }

@@ -196,17 +196,18 @@ impl StatusPattern {
     }
 }
 
-/// Returns the [summary](HttpRequest::summary) of a payload at a cost that does not grow with its body. It is `None` if the
-/// payload is invalid, or if it is long and not in the compiled form.
-pub fn summary_of(payload: &[u8]) -> Option<String> {
+/// Returns the method and the origin of a payload at a cost that does not grow with its body. It omits the path, which is the
+/// credential of a webhook. It is `None` if the payload is invalid, or if it is long and not in the compiled form.
+pub fn preview_of(payload: &[u8]) -> Option<String> {
     const READ_BYTES_MAX: usize = 16 << 10;
+    let preview = |request: HttpRequest| format!("{} {}", request.method, request.origin());
     if payload.len() <= READ_BYTES_MAX {
-        return HttpRequest::parse(payload).ok().map(|request| request.summary());
+        return HttpRequest::parse(payload).ok().map(preview);
     }
     // The compiled form starts with the method and the URL.
     let start = String::from_utf8_lossy(&payload[..READ_BYTES_MAX]);
     let end = start.match_indices("\",\"").nth(1).filter(|_| start.starts_with("{\"method\":"))?.0;
-    HttpRequest::parse(format!("{}\"}}", &start[..end]).as_bytes()).ok().map(|request| request.summary())
+    HttpRequest::parse(format!("{}\"}}", &start[..end]).as_bytes()).ok().map(preview)
 }
 
 /// Returns the request of a job with this kind and payload, if it has a valid one.

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::{shortened, terminal_text};
-use crate::http_request::summary_of;
+use crate::http_request::preview_of;
 use crate::secrets::mask::json_escape;
 use crate::shell_command::{EXIT_IS_FAILURE_PARAM, EnvValue, ScriptForm, ShellCommand, recover_script};
 use crate::{JobSpec, RunOverrides, SecretMask, redact_tokens};
@@ -131,8 +131,8 @@ impl<'a> Input<'a> {
     /// Returns the start of the payload.
     fn payload_source(self, bytes_max: usize) -> String {
         let written = if self.spec.kind.is_http() {
-            // The query, the headers and the body may hold credentials, so even an invalid request is not shown.
-            Some(summary_of(self.payload()).unwrap_or_default())
+            // The path, the query, the headers and the body may hold credentials, so even an invalid request is not shown.
+            Some(preview_of(self.payload()).unwrap_or_default())
         } else {
             written_command(self.payload()).map(|source| source.command)
         };
@@ -272,14 +272,14 @@ mod tests {
     }
 
     #[test]
-    fn request_is_shown_without_its_query_headers_and_body() {
+    fn request_is_shown_without_its_path_query_headers_and_body() {
         let preview = |payload: String| {
             let kind = Kind::new(crate::http_request::HTTP_KIND).unwrap();
             input_preview(&JobSpec { kind, ..job(payload, &[]) }, None)
         };
         for body in ["a".to_owned(), "a".repeat(100_000)] {
             let payload = format!(r#"{{"method":"PUT","url":"https://a.example/b?key=c","body":"{body}"}}"#);
-            assert_eq!(preview(payload), "PUT https://a.example/b");
+            assert_eq!(preview(payload), "PUT https://a.example");
         }
         assert_eq!(preview(r#"{"url":"https://ann:password@a.example/"}"#.into()), "");
     }
