@@ -46,7 +46,7 @@ impl Program {
             }
             None => {
                 let script = String::from_utf8(script).map_err(|_| not_text_error())?;
-                let arguments = strict.arguments(&script).into_iter().map(String::from).collect();
+                let arguments = strict.script_arguments(&script);
                 Ok(Program { program: strict.program().into(), arguments, script: None })
             }
         }

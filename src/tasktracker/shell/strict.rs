@@ -16,8 +16,16 @@ const NAME_FAILED_LINE: &str = concat!(
     r#"[ "${FUNCNAME-}" != raftsman_stop ] || raftsman_line=$2; "#,
     r#"echo "line $raftsman_line failed with exit code $raftsman_code" >&2; esac' ERR; "#,
 );
-/// For the same reason, the checks cannot report a line that fails in a loop before a pipe.
-const TRY_PIPEFAIL: &str = "(set -o pipefail) 2>/dev/null && set -o pipefail; ";
+/// The checks call this function also from a function that the command has exported. Its real definition stays exported.
+const EXPORT_STOP: &str = "raftsman_stop() { :; }; export -f raftsman_stop; ";
+/// How the checks ask the shell whether a text parses. That executes no `shopt`.
+const PARSE: &str = "\"$raftsman_shell\" -n ";
+const PARSE_EXTGLOB: &str = "\"$raftsman_shell\" -O extglob -n ";
+/// POSIX requires `pipefail`, but dash has it only since 0.5.13.
+const REQUIRE_PIPEFAIL: &str = concat!(
+    "(set -o pipefail) 2>/dev/null || { echo 'the worker has no bash, and its /bin/sh cannot detect a failure in a pipe; ",
+    "install bash, or choose /bin/sh with `shell: sh` or a #! line' >&2; exit 127; }; set -o pipefail; ",
+);
 
 /// A shell that stops at the first command that fails.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,8 +56,20 @@ impl StrictShell {
         }
     }
 
+    /// Returns the arguments that run a script without a `#!` line.
+    pub(super) fn script_arguments(&self, script: &str) -> Vec<String> {
+        let script = format!("{}{script}", self.pipe_prefix(script));
+        self.arguments(&script).into_iter().map(String::from).collect()
+    }
+
+    /// Returns what must precede a script, so that a failure in one of its pipes is not lost.
+    fn pipe_prefix(&self, script: &str) -> &'static str {
+        let may_have_pipe = script.split("||").any(|part| part.contains('|'));
+        if *self == StrictShell::Sh && may_have_pipe { REQUIRE_PIPEFAIL } else { "" }
+    }
+
     /// Returns the arguments that run a script. The last one becomes `$0`, with which the shell's errors begin.
-    pub(super) fn arguments<'a>(&self, script: &'a str) -> Vec<&'a str> {
+    fn arguments<'a>(&self, script: &'a str) -> Vec<&'a str> {
         match self {
             StrictShell::Bash(_) => {
                 vec!["--noprofile", "--norc", "-e", "-o", "pipefail", "-c", "--", script, "bash"]
@@ -68,12 +88,17 @@ impl StrictShell {
         let command = format!("raftsman_command={}\n", quoted(&source.command));
         let (start, checks) =
             script.strip_suffix(COMPILED_END)?.rsplit_once(&format!("{COMPILED_SHELL}{command}"))?;
-        let prefix = match self {
-            _ if checks.is_empty() => "",
-            StrictShell::Bash(_) => NAME_FAILED_LINE,
-            StrictShell::Sh => TRY_PIPEFAIL,
-        };
-        let (shell, text) = (quoted(self.program()), format!("{}\"$raftsman_command\"", quoted(prefix)));
+        let (mut prefix, mut checks) = (self.pipe_prefix(&source.command).to_owned(), checks.to_owned());
+        if matches!(self, StrictShell::Bash(_)) && !checks.is_empty() {
+            prefix.push_str(NAME_FAILED_LINE);
+            if ["()", "( )", "function "].iter().any(|definition| source.command.contains(definition)) {
+                prefix.push_str(EXPORT_STOP);
+            }
+            if source.command.contains("extglob") {
+                checks = checks.replace(PARSE, PARSE_EXTGLOB);
+            }
+        }
+        let (shell, text) = (quoted(self.program()), format!("{}\"$raftsman_command\"", quoted(&prefix)));
         Some(format!(
             "{start}raftsman_shell={shell}\n{command}{checks}exec {shell} {}\n",
             self.arguments(&text).join(" ")
@@ -111,7 +136,8 @@ mod tests {
             ("true\n(exit 3) | /bin/cat\necho continued\n", 3, &[&bash]),
             ("(exit 3); echo continued", 3, &[&bash, &sh]),
             ("true\n(exit 3); echo continued\n", 3, &[&bash, &sh]),
-            ("false || true; true | /bin/cat", 0, &[&bash, &sh]),
+            ("false || true; true | /bin/cat", 0, &[&bash]),
+            ("false || true", 0, &[&bash, &sh]),
             ("set +e\n(exit 3)\ntrue\n", 0, &[&bash, &sh]),
         ] {
             // A `PATH` in `env` must not hide the shell.
@@ -131,6 +157,33 @@ mod tests {
             assert_eq!(ended, (3, "/bin/sh\n".into(), "line 2 failed with exit code 3\n".into()), "{line}");
         }
         assert_eq!(run(&compiled("(exit 3) && true\ntrue\n", "A"), &StrictShell::Sh).0, 3);
+    }
+
+    #[test]
+    fn failure_in_a_pipe_is_never_lost_without_bash() {
+        let has_pipefail = run("set -o pipefail", &StrictShell::Sh).0 == 0;
+        let command = "(exit 3) | /bin/cat";
+        for script in [command.to_owned(), compiled(command, "A"), compiled(&format!("true\n{command}"), "A")]
+        {
+            let (code, _, errors) = run(&script, &StrictShell::Sh);
+            let expected = if has_pipefail { (3, false) } else { (127, true) };
+            assert_eq!((code, errors.contains("install bash")), expected, "{script}");
+        }
+        // Bash stands in for a /bin/sh that has the option.
+        let arguments = Program::payload(command.as_bytes(), &StrictShell::Sh).unwrap().arguments;
+        let status = Command::new(StrictShell::find().program()).args(arguments).status().unwrap();
+        assert_eq!(status.code(), Some(3));
+    }
+
+    #[test]
+    fn several_lines_can_use_extglob_and_exported_functions() {
+        let ended = |command: &str| run(&compiled(command, "A"), &StrictShell::find());
+        let extglob = "shopt -s extglob\ncase a.txt in (!(*.log)) echo kept; esac\n(exit 3) && true\ntrue\n";
+        assert_eq!(ended(extglob), (3, "kept\n".into(), "line 3 failed with exit code 3\n".into()));
+        let exported = "copy() {\n  if false\n  then :; fi\n  (exit 3)\n  echo continued\n}\nexport -f copy\nbash -c copy\n";
+        let (code, output, errors) = ended(exported);
+        assert_eq!((code, output.as_str()), (3, ""), "{errors}");
+        assert!(errors.starts_with("line 4 failed with exit code 3"), "{errors}");
     }
 
     #[test]
