@@ -71,7 +71,7 @@ pub(crate) fn mask_results(
 }
 
 /// Whether a step that needs a masked result fails. Until then, it would take the asterisks for data.
-pub(super) fn rejects_masked_results(tracker: &JobTracker) -> bool {
+pub(crate) fn rejects_masked_results(tracker: &JobTracker) -> bool {
     Rule::SuccessfulResultsAreMasked.applies_at(tracker.with_state(StateMachine::feature_level))
 }
 

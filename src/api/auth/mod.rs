@@ -9,6 +9,7 @@ pub(crate) mod masked_output;
 pub(crate) mod middleware;
 pub(crate) mod permissions;
 pub(crate) mod request_targets;
+pub(crate) mod stored_secrets;
 mod submitter;
 pub(crate) mod tasktracker_scope;
 pub(crate) mod token_revocation;

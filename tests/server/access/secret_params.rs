@@ -144,3 +144,57 @@ async fn printed_secret_is_masked_with_and_without_a_session_and_after_a_rotatio
     }
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn viewers_see_no_secret_in_checkpoints_items_or_steps() {
+    let (cluster, admin) = cluster_with_auth(1).await;
+    let mut worker = Worker { cluster: &cluster, token: admin.clone(), polls: 0 };
+    let steps =
+        json!([{ "name": "list", "kind": "k" }, { "name": "copy", "kind": "k", "items_from": "list" }]);
+    let job =
+        json!({ "task_id": "t1", "node_group": "trade", "secret_params": { "key": SECRET }, "steps": steps });
+    post(&cluster, "/v1/jobs", &admin, job).await;
+    let job = worker.next_job().await;
+    let call = async |path: &str, mut body: Value| {
+        (body["node_group"], body["identity"]) = ("trade".into(), "w1".into());
+        body["execution"] = job["execution"].clone();
+        let (status, response) = send_from_client_ip(&cluster, 0, (Method::POST, path), &admin, body).await;
+        (status, response.to_string())
+    };
+
+    // The preview of the long value ends inside the secret.
+    let long = format!("{}{SECRET}{}", "x".repeat(1016), "x".repeat(5000));
+    for (name, value) in [("login", SECRET), ("token", admin.as_str()), ("long", &long), ("plain", "page 7")]
+    {
+        let (status, response) =
+            call("/v1/checkpoints/write", json!({ "name": name, "result": { "value": value } })).await;
+        assert_eq!(status, StatusCode::OK, "{response}");
+    }
+    let (_, read) = call("/v1/checkpoints/read", json!({})).await;
+    assert!(read.contains(SECRET) && read.contains(&admin), "the job gets its values unchanged: {read}");
+    for query in ["", "?name=login", "?name=token", "?name=long"] {
+        let path = format!("/v1/jobs/{}/checkpoints{query}", job["job_id"].as_str().unwrap());
+        let (_, listed) = send_from_client_ip(&cluster, 0, (Method::GET, &path), &admin, Value::Null).await;
+        let listed = listed.to_string();
+        assert!(
+            listed.contains("secret masked") && listed.contains("page 7") == query.is_empty(),
+            "{listed}"
+        );
+        assert!(!listed.contains("hunter2") && !listed.contains(&admin), "{listed}");
+    }
+
+    for body in [
+        json!({ "items": [{ "payload": "a" }, { "payload": { "key": SECRET } }] }),
+        json!({ "items": [{ "payload": "a", "key": SECRET }] }),
+        json!({ "items": [{ "payload": admin }] }),
+        json!({ "steps": [{ "name": "next", "kind": "k", "payload": SECRET }] }),
+        json!({ "steps": [{ "name": "next", "kind": "k", "params": { "copy": SECRET } }] }),
+    ] {
+        let (status, response) = call("/v1/emit", body).await;
+        assert_eq!(status, StatusCode::BAD_REQUEST, "{response}");
+        assert!(response.contains("contains a secret param") && !response.contains(SECRET), "{response}");
+    }
+    let (status, response) = call("/v1/emit", json!({ "items": [{ "payload": "a" }] })).await;
+    assert_eq!(status, StatusCode::OK, "{response}");
+    cluster.stop().await;
+}

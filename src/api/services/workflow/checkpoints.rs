@@ -12,11 +12,12 @@ use raftsman_protocol::{Reason, RpcError, pb, timestamp};
 use raftsman_state_machine::schema::checkpoint::{
     CheckpointKind, CheckpointOperation, CheckpointRow, SignalRow, WaitOperation, WaitState, WriteCheckpoint,
 };
-use raftsman_state_machine::{BaseError, Command, Reply, Rows, StateMachine};
+use raftsman_state_machine::{BaseError, Command, Reply, Rows, RunState, StateMachine};
 use tonic::Status;
 
 use super::execution::Claim;
 use super::subject::{Subject, Target};
+use crate::auth::stored_secrets::JobSecrets;
 use crate::common::handler_support::{invalid_argument, propose_command, read_rows_for_job};
 use crate::common::pagination::FilterFingerprint;
 use crate::services::job::service::reply_error;
@@ -44,7 +45,7 @@ pub(crate) async fn write(
     }
     let done = propose_command(tracker, Command::Checkpoint(command)).await?;
     let Reply::Checkpointed(reply) = &done.reply else { return Err(reply_error(&done)) };
-    let checkpoint = reply.checkpoint.as_ref().map(|row| checkpoint(row, VALUE_BYTES_MAX));
+    let checkpoint = reply.checkpoint.as_ref().map(|row| checkpoint(row));
     Ok(pb::WriteCheckpointResponse { checkpoint, park: reply.park, execution, compared_waits })
 }
 
@@ -160,7 +161,7 @@ pub(crate) async fn read(
         let page = active.extension.store.map(|id| rows.checkpoint_page(id, first, PAGE_BYTES));
         let (page, next) = page.transpose()?.unwrap_or_default();
         Ok(Ok(pb::ReadCheckpointsResponse {
-            checkpoints: page.iter().map(|row| checkpoint(row, VALUE_BYTES_MAX)).collect(),
+            checkpoints: page.iter().map(|row| checkpoint(row)).collect(),
             next_page_token: next.map(|next| filters.token(&next)).unwrap_or_default(),
             execution: request.execution,
         }))
@@ -208,20 +209,29 @@ fn listing(
     if store.run != run.id {
         response.continued_by = store.run.to_string();
     }
+    // An active run may still have the secrets of an earlier revision.
+    let received = match &run.state {
+        RunState::Active(active) => rows.spec_of(run.id, active)?,
+        RunState::Ended(_) => None,
+    };
+    let secrets = JobSecrets::of(received.as_deref().into_iter().chain([&*subject.job.row.spec]));
+    let listed = |row: &CheckpointRow, bytes_max: usize| {
+        let shown = secrets.shown(&row.value, bytes_max);
+        pb::Checkpoint { value: shown.start, value_bytes: shown.whole_bytes, ..checkpoint(row) }
+    };
     if let Some(name) = only {
-        response.checkpoints.extend(rows.checkpoint(id, name)?.map(|row| checkpoint(&row, VALUE_BYTES_MAX)));
+        response.checkpoints.extend(rows.checkpoint(id, name)?.map(|row| listed(&row, VALUE_BYTES_MAX)));
     } else {
-        response.checkpoints =
-            rows.checkpoints(id)?.iter().map(|row| checkpoint(row, PREVIEW_BYTES)).collect();
-        response.signals = rows.unread_signals(id)?.iter().map(|row| unread_signal(row)).collect();
+        response.checkpoints = rows.checkpoints(id)?.iter().map(|row| listed(row, PREVIEW_BYTES)).collect();
+        response.signals = rows.unread_signals(id)?.iter().map(|row| unread_signal(row, &secrets)).collect();
     }
     Ok(Some(response))
 }
 
-fn checkpoint(row: &CheckpointRow, value_bytes_max: usize) -> pb::Checkpoint {
+fn checkpoint(row: &CheckpointRow) -> pb::Checkpoint {
     let common = pb::Checkpoint {
         name: row.name.clone(),
-        value: row.value.slice(..row.value.len().min(value_bytes_max)),
+        value: row.value.clone(),
         value_bytes: row.value.len() as u32,
         update_time: Some(timestamp(row.updated)),
         ..pb::Checkpoint::default()
@@ -243,11 +253,12 @@ fn checkpoint(row: &CheckpointRow, value_bytes_max: usize) -> pb::Checkpoint {
     }
 }
 
-fn unread_signal(row: &SignalRow) -> pb::UnreadSignal {
+fn unread_signal(row: &SignalRow, secrets: &JobSecrets) -> pb::UnreadSignal {
+    let shown = secrets.shown(&row.payload, PREVIEW_BYTES);
     pb::UnreadSignal {
         name: row.name.clone(),
-        payload: row.payload.slice(..row.payload.len().min(PREVIEW_BYTES)),
-        payload_bytes: row.payload.len() as u32,
+        payload: shown.start,
+        payload_bytes: shown.whole_bytes,
         send_time: Some(timestamp(row.at)),
     }
 }

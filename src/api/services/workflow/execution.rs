@@ -6,7 +6,9 @@ use std::sync::Arc;
 use raftsman_domain::workflow::limits::{
     DEFINITION_BYTES_MAX, DEPTH_MAX, EMIT_BYTES_MAX, EMIT_ITEMS_MAX, KEY_BYTES_MAX, STEPS_MAX,
 };
-use raftsman_domain::{ExecutionId, FieldError, Identity, Item, NodeGroup, RunId, Scope, StepName, Workflow};
+use raftsman_domain::{
+    ExecutionId, FieldError, Identity, Item, JobSpec, NodeGroup, RunId, Scope, StepName, Workflow,
+};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::pb;
 use raftsman_protocol::workflow::workflow_from_pb;
@@ -19,6 +21,8 @@ use raftsman_state_machine::{BaseError, Command, Reply, Rows, StateMachine, Tabl
 use tonic::Status;
 
 use super::steps::child_state;
+use crate::auth::masked_output::rejects_masked_results;
+use crate::auth::stored_secrets::check_emit;
 use crate::auth::tasktracker_scope::TrackerScope;
 use crate::common::handler_support::{
     invalid_argument, linearize, propose_command, read_rows_for_job, rejection_error, storage_error,
@@ -86,6 +90,13 @@ impl Claim {
         Ok(())
     }
 
+    /// Returns the revision of the job that the execution has received.
+    fn spec(&self, tables: &Tables) -> Result<Option<Arc<JobSpec>>, BaseError> {
+        let held = self.held_run(tables);
+        held.zip(self.active_run(tables, held)?)
+            .map_or(Ok(None), |(run, active)| tables.spec_of(run, &active))
+    }
+
     pub(super) fn rejection(&self) -> Status {
         rejection_error(&Rejection::UnknownExecution(self.execution)).into()
     }
@@ -95,6 +106,12 @@ pub(crate) async fn emit(tracker: &JobTracker, request: pb::EmitRequest) -> Resu
     let claim = Claim::parse(tracker, &request.node_group, &request.identity, request.execution)?;
     let command = parse_emit(request).map_err(invalid_argument)?;
     claim.verify(tracker).await?;
+    if rejects_masked_results(tracker) {
+        let spec =
+            tracker.read(|machine| claim.spec(machine.tables())).map_err(|error| storage_error(&error))?;
+        let spec = spec.ok_or_else(|| claim.rejection())?;
+        check_emit(&spec, &command).map_err(|error| invalid_argument(vec![error]))?;
+    }
     let done = propose_command(tracker, Command::Emit(command)).await?;
     let Reply::Emitted(items) = done.reply else { return Err(reply_error(&done)) };
     Ok(pb::EmitResponse { items, feature_level: tracker.with_state(StateMachine::feature_level) })
