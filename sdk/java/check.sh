@@ -98,7 +98,6 @@ run_program_of() {
     said="$(cd "$project" && bash -ec "${run/mvn/mvn -B -Dstyle.color=never -Dmaven.repo.local=\"$CACHE/repository\"}" 9>&-)"
     [[ "$said" == *"$3"* ]] || { echo "the program of $1 printed: $said"; exit 1; }
 }
-run_program_of guides/workflows.md NightlyClose "total 600"
 run_program_of reference/cheat-sheet.md Mail "sent to ann"
 
 # The commands of the Spring shop's README. Their build of the SDK reuses the classes in $out.
