@@ -17,7 +17,7 @@ import pytest
 from workers import TIMEOUT, worker_command
 
 GUIDE = (Path(__file__).parents[2] / "docs/failures.md").read_text(encoding="utf-8")
-APP = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)[1]
+(APP,) = (block for block in re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL) if "sentry_sdk.init()" in block)
 APP += """
 import asyncio, ctypes, resource
 resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
