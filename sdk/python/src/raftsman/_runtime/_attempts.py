@@ -1,6 +1,5 @@
 """The attempts on this worker. After a lost lease, a run can return to a worker that is executing it or has finished it."""
 
-import hashlib
 from typing import Any, NamedTuple
 
 from ..context import Parked
@@ -8,13 +7,13 @@ from ._execution import Execution
 
 #: How many successes are kept until the cluster accepts them. A forgotten one only makes its job run again.
 _SUCCESSES_MAX = 1_000
-#: The fields of a push that can change what a job does.
-_INPUT_FIELDS = ("kind", "content_type", "payload", "payload_base64", "planned_time", "checkpoint_scope")
+#: The fields of a push that can change what a job does, besides its payload and params.
+_INPUT_FIELDS = ("kind", "content_type", "planned_time", "checkpoint_scope")
 
 
 class _Success(NamedTuple):
     execution: str
-    input_digest: bytes
+    input_hash: int
     outcome: dict[str, Any]
 
 
@@ -43,14 +42,14 @@ class Attempts:
         del self._running[execution.run_id]
         if result["action"] == "EXECUTE_SUCCESS" and execution.is_result_reusable:
             outcome = {name: value for name, value in result.items() if name.startswith(("action", "result"))}
-            self._successes[execution.run_id] = _Success(execution.id, _input_digest(execution), outcome)
+            self._successes[execution.run_id] = _Success(execution.id, _input_hash(execution), outcome)
             if len(self._successes) > _SUCCESSES_MAX:
                 del self._successes[next(iter(self._successes))]
 
     def take_success(self, execution: Execution) -> dict[str, Any] | None:
         """Returns the outcome of an earlier attempt that has done the work of this execution."""
         success = self._successes.pop(execution.run_id, None)
-        return success.outcome if success and success.input_digest == _input_digest(execution) else None
+        return success.outcome if success and success.input_hash == _input_hash(execution) else None
 
     def forget(self, result: dict[str, Any]) -> None:
         """Is called for a result that the cluster has accepted."""
@@ -59,6 +58,7 @@ class Attempts:
             del self._successes[run_id]
 
 
-def _input_digest(execution: Execution) -> bytes:
+def _input_hash(execution: Execution) -> int:
+    """`hashlib` would release the GIL for a large payload, while the session's lock is held."""
     push = execution.job._push
-    return hashlib.sha256(ascii([*map(push.get, _INPUT_FIELDS), sorted(push.get("params", {}).items())]).encode()).digest()
+    return hash((execution.job.payload, repr([*map(push.get, _INPUT_FIELDS), sorted(push.get("params", {}).items())])))
