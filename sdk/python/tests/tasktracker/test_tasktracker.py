@@ -412,3 +412,23 @@ def test_a_job_that_holds_the_gil_causes_a_warning_that_names_the_process_pool(
     with tracker:
         leader.push(1, "crunch", "")
         wait_until(lambda: 'use pool="processes"' in caplog.text)
+
+
+def test_a_stop_ends_the_waiting_poll_before_the_next_tick(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftsman._runtime._session._TICK", 3600)
+    leader, is_waiting, was_ended = Leader(), threading.Event(), threading.Event()
+
+    def respond(request: Any) -> Any:
+        if request.body.get("heartbeat_only"):
+            was_ended.set()
+        elif request.body.get("poll_number") == 2:
+            is_waiting.set()
+            wait_until(was_ended.is_set)
+        return leader.respond(request)
+
+    with jobtracker(respond) as server:
+        tracker = TaskTracker("mail", access=Access(server.address))
+        tracker.job("k")(lambda: None)
+        with tracker:
+            wait_until(is_waiting.is_set)
+    assert was_ended.is_set() and leader.polls[-1]["leave"]

@@ -4,10 +4,12 @@
 """
 
 import collections
+import contextlib
 import contextvars
 import functools
 import logging
 import os
+import queue
 import random
 import threading
 import time
@@ -119,6 +121,8 @@ class Session:
         self._interrupted: collections.OrderedDict[str, str | None] = collections.OrderedDict()
         self._throttled_log = ThrottledLog()
         self._closed = threading.Event()
+        #: Makes the watch thread act before its next tick. Unlike an event, this queue is safe in a signal handler.
+        self._wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()
         self._draining = False
         #: An operator's drain keeps new executions away, but does not end the session.
         self._is_drained_by_operator = False
@@ -194,6 +198,7 @@ class Session:
             seconds = session._drain_timeout if timeout is None else timeout
             session._drain_until = min(session._drain_until, time.monotonic() + seconds)
             session._draining = True
+            session._wakeups.put(None)
 
     def _run_essential(self, loop: Callable[[], None]) -> None:
         """Ends the worker if a loop fails, because it would otherwise accept jobs that it cannot finish."""
@@ -212,6 +217,7 @@ class Session:
             self._closed.set()
             self._abort_polls()
             self._poll_due.notify_all()
+        self._wakeups.put(None)
         self._reporter.close()
 
     def _abort_polls(self) -> None:
@@ -508,7 +514,7 @@ class Session:
     def _enforce_deadlines(self) -> None:
         """Stops executions whose deadlines have passed. This has its own thread, because a poll can hang."""
         now = time.monotonic()
-        while not self._closed.wait(_TICK):
+        while self._wait_for_tick():
             previous, now = now, time.monotonic()
             if now - previous > _STALL and self is next((other for other in self._sessions if not other._processes), None):
                 logger.warning(
@@ -544,6 +550,12 @@ class Session:
                     "shutting down without notifying the cluster; no JobTracker responded in time, so results may be unreported"
                 )
                 return
+
+    def _wait_for_tick(self) -> bool:
+        """Returns whether the session is still open."""
+        with contextlib.suppress(queue.Empty):
+            self._wakeups.get(timeout=_TICK)
+        return not self._closed.is_set()
 
     def _replace_blocked(self, running: list[Execution], now: float) -> None:
         """Frees the slots of jobs that ignore their timeout, and fails the session if there are too many."""
