@@ -37,7 +37,7 @@ seldom='^rocksdb/((options|table/(adaptive|cuckoo|plain)|test_util|tools|trace_r
 '|util/(auto_tune|io_dispatcher|ribbon))'
 checksum=rocksdb/util/crc32c.cc
 # It grows when this script makes another library of the same sources.
-recipe=4
+recipe=5
 # On macOS, fsync leaves data in the drive's cache. RocksDB uses F_FULLFSYNC only with this definition, which its package omits.
 case $compiler in
     *-darwin*) recipe=$recipe-fullfsync; export CXXFLAGS="${CXXFLAGS:-} -DHAVE_FULLFSYNC" ;;
@@ -120,9 +120,9 @@ compile_parts() {
     # shellcheck disable=SC2016
     { seq "$parts"; echo seldom; } | (cd "$(cat "$scratch/directory")" && xargs -P "$(getconf _NPROCESSORS_ONLN)" -I '{}' sh -c '
         level=-O2; [ "{}" != seldom ] || level=-O0
-        "$0" $(cat "$1/flags") "$level" -include "$3" -w -c "$1/part-{}.cc" -o "$1/part-{}.o" \
+        "$0" $(cat "$1/flags") "$level" -w -c "$1/part-{}.cc" -o "$1/part-{}.o" \
             && echo "rocksdb-cache: part {} of $2 compiled" >&2
-        ' "$cxx" "$scratch" "$parts" "$root/scripts/build/rocksdb-symbol-versions.h") \
+        ' "$cxx" "$scratch" "$parts") \
         || fail "RocksDB could not be compiled; the reason is above"
     compile_checksum || fail "RocksDB's checksum could not be compiled; the reason is above"
     # Of what several parts have, the first one counts, and that is never one that was not optimised, or is for some processors only.
@@ -165,4 +165,7 @@ if [ ! -s "$archive" ]; then
     rm -rf "$cache"/build.*
     build
 fi
+# The linker searches this directory first. The binary then runs on hosts whose libstdc++ is older than the compiler's.
+runtime=$("$cxx" -print-file-name=libstdc++.a)
+[ ! -f "$runtime" ] || [ -e "$dir/libstdc++.a" ] || ln -sf "$runtime" "$dir/libstdc++.a"
 echo "$dir"
