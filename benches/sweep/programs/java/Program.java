@@ -102,13 +102,13 @@ public final class Program {
         }
     }
 
-    /** A wait blocks, so each job gets a thread. */
+    /** A wait blocks, so each job gets a virtual thread. */
     private static void gather(List<SubmittedJob> handles) throws Exception {
         List<FutureTask<?>> waits = new ArrayList<>();
         for (JobHandle handle : handles) {
             FutureTask<?> wait = new FutureTask<>(handle::result);
             waits.add(wait);
-            new Thread(wait).start();
+            Thread.startVirtualThread(wait);
         }
         for (FutureTask<?> wait : waits) {
             wait.get();
