@@ -40,7 +40,9 @@ static PATHS: LazyLock<Vec<String>> = LazyLock::new(|| {
     let mut paths = Vec::new();
     for field in JOB.fields() {
         paths.push(field.name().to_owned());
-        if let Some(message) = field.kind().as_message().filter(|_| NESTED_FIELDS.contains(&field.name())) {
+        if NESTED_FIELDS.contains(&field.name())
+            && let Some(message) = field.kind().as_message()
+        {
             paths.extend(message.fields().map(|part| format!("{}.{}", field.name(), part.name())));
         }
     }

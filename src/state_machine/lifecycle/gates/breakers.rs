@@ -49,15 +49,16 @@ pub(crate) fn on_failure(
     let Some(breaker) = limits.breaker.filter(|_| live.stop.is_none()) else { return Ok(false) };
     let (now, error) = (change.now(), without_colours(excerpt(error, ERROR_EXCERPT_BYTES_MAX)));
     let spares_good_jobs = Rule::BadJobsDoNotBlockKeys.applies_at(change.feature_level());
-    let source = if spares_good_jobs { source_of(change, (run, live))? } else { run };
-    let first_attempt = live.attempts.last().filter(|_| live.extension.is_untried).map(|it| it.started);
+    let source = if spares_good_jobs { source_of(change, run, live)? } else { run };
+    let first_attempt =
+        if live.extension.is_untried { live.attempts.last().map(|it| it.started) } else { None };
     let (mut is_held, mut has_tripped) = (false, false);
     edit_key(change, (&live.node_group, &gate.name, &gate.key), |row| {
         let before = row.extension.breaker.take().map(|state| *state);
         let failure = Failure { run, source, error: &error };
         let state = KeyBreaker::after_failure(before, (limits, &breaker), failure, now);
         is_held = state.holding().is_some();
-        if let Some(trip) = state.holding().filter(|_| spares_good_jobs) {
+        if spares_good_jobs && let Some(trip) = state.holding() {
             has_tripped = row.extension.early_probes.is_none();
             let early = row.extension.early_probes.get_or_insert_default();
             if first_attempt.is_some_and(|started| started > trip.at) {
@@ -69,7 +70,9 @@ pub(crate) fn on_failure(
     if is_held && spares_good_jobs && limits.hold == GateHold::Run {
         let state = change.indexes().gates().get(&live.node_group, &gate.name).filter(|_| has_tripped);
         for holder in state.into_iter().flat_map(|state| state.holders(&gate.key)).take(YIELDING_MAX) {
-            if let Some(other) = change.active_run(holder)?.filter(|_| holder != run) {
+            if holder != run
+                && let Some(other) = change.active_run(holder)?
+            {
                 let mut other = ActiveRun::clone(&other);
                 other.extension.yields_permit = true;
                 change.put_active(holder, other)?;
@@ -82,11 +85,11 @@ pub(crate) fn on_failure(
 
 /// Returns what counts as one job. The occurrences and backfills of a schedule are one, and so is the same step or shard in each
 /// of them. Each triggered run is a job of its own.
-fn source_of(change: &Change<'_>, (run, live): (RunId, &ActiveRun)) -> Result<RunId, BaseError> {
+fn source_of(change: &Change<'_>, run: RunId, live: &ActiveRun) -> Result<RunId, BaseError> {
     if let Some(link) = &live.extension.child
         && let Some(parent) = change.active_run(link.parent)?
     {
-        let outer = source_of(change, (link.parent, &parent))?;
+        let outer = source_of(change, link.parent, &parent)?;
         let place = u64::from(link.slot) << 32 | u64::from(link.index);
         return Ok(RunId { number: xxh3_64_with_seed(&place.to_le_bytes(), outer.number), ..outer });
     }
@@ -111,7 +114,7 @@ pub(super) fn on_start(
     if let Some(early) = &mut fields.early_probes {
         early.on_start(class, is_extra, now);
     }
-    if let Some(breaker) = fields.breaker.as_mut().filter(|_| !is_extra) {
+    if !is_extra && let Some(breaker) = fields.breaker.as_mut() {
         breaker.on_start((live.priority, live.queue_time(), run), now);
     }
 }

@@ -258,15 +258,20 @@ impl Trip {
         early: Option<&EarlyProbes>,
         runs: ClassCounts,
     ) -> Option<Timestamp> {
+        if self.has_given_up() {
+            return None;
+        }
         let has_extra = runs.has(ProbeClass::Expendable) && runs.is_extra(ProbeClass::Expendable, limits);
-        let untried =
-            early.filter(|_| runs.has(ProbeClass::Untried)).map(|it| it.untried_time(self, breaker));
-        let risk = early.filter(|_| has_extra).map(|it| it.risk_time(self, breaker));
-        [Some(self.probe_time(breaker)), untried, risk]
-            .into_iter()
-            .flatten()
-            .min()
-            .filter(|_| !self.has_given_up())
+        let mut time = self.probe_time(breaker);
+        if let Some(early) = early {
+            if runs.has(ProbeClass::Untried) {
+                time = time.min(early.untried_time(self, breaker));
+            }
+            if has_extra {
+                time = time.min(early.risk_time(self, breaker));
+            }
+        }
+        Some(time)
     }
 
     /// The place of the last probe among the key's ready runs. The next turn is that of the run after it.

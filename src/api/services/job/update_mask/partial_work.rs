@@ -103,7 +103,7 @@ fn stored_command(job: &JobSpec) -> Option<RecoveredScript> {
 /// Returns the job's request with the `named` fields of a new one.
 pub(super) fn complete_request(job: &JobSpec, request: &Bytes, named: &[&str]) -> Result<Bytes, FieldError> {
     let fields = |json| serde_json::from_slice::<BTreeMap<String, Box<RawValue>>>(json).ok();
-    let stored = fields(&job.payload).filter(|_| job.kind.is_http());
+    let stored = if job.kind.is_http() { fields(&job.payload) } else { None };
     let (Some(mut merged), Some(mut given)) = (stored, fields(request)) else { return Ok(request.clone()) };
     if job.extension.secret_payload {
         let problem = "cannot keep the other fields of a secret request; give all of them, and name `http` in update_mask";
