@@ -89,7 +89,7 @@ require_supported_symbol_versions() {
     for version in $needed; do
         is_supported_symbol_version "$version" || unsupported+=("$version")
     done
-    [ ${#unsupported[@]} = 0 ] || fail "$1 needs ${unsupported[*]}, so it would not run with glibc $OLDEST_GLIBC and the libstdc++ of" \
+    [ ${#unsupported[@]} = 0 ] || fail "$1 needs ${unsupported[*]}, so it would not run with glibc $OLDEST_GLIBC and the libraries of" \
         "GCC $OLDEST_GCC; build it on Debian 12, or find the symbols with \`objdump -T\`"
 }
 
