@@ -22,7 +22,8 @@ Table = dict[str, Any]
 REPOSITORY = Path(__file__).resolve().parent.parent
 ROOT = tomllib.loads((REPOSITORY / "Cargo.toml").read_text(encoding="utf-8"))
 WORKSPACE = ROOT["workspace"]
-ROOT_FEATURES = {name: ROOT["features"][name] for name in ("default", "sdk")}
+# The features that the SDK uses, by crate.
+FEATURES = {"raftsman": ("default", "sdk"), "raftsman-protocol": ("json",)}
 # src/lib.rs includes this page as the crate's documentation.
 GUIDE = "docs/guides/rust-sdk.md"
 
@@ -59,7 +60,7 @@ def copy_crate(name: str, output: Path) -> list[str]:
             "readme": GUIDE,
             "include": [f"/{file}" for file in [*files, "LICENSE"]],
         }
-        manifest |= {"features": ROOT_FEATURES, "workspace": {"resolver": WORKSPACE["resolver"]}}
+        manifest["workspace"] = {"resolver": WORKSPACE["resolver"]}
     else:
         shutil.copytree(REPOSITORY / folder, destination, ignore=shutil.ignore_patterns("testdata"))
         manifest["package"]["description"] += ". An internal part of the crate `raftsman`, which programs should depend on instead."
@@ -74,19 +75,22 @@ def manifest_of(original: Table, folder: str) -> Table:
     # The source code still mentions the features that are left out.
     features = ", ".join(json.dumps(feature) for feature in original.get("features", {}))
     known_conditions = [*WORKSPACE["lints"]["rust"]["unexpected_cfgs"]["check-cfg"], f"cfg(feature, values({features}))"]
+    published = {name: original["features"][name] for name in FEATURES.get(own["name"], ())}
+    enabled = {item for items in published.values() for item in items}
     return {
         "package": WORKSPACE["package"] | kept | {"autotests": False},
         "lib": original["lib"] | {"test": False, "doctest": False},
-        "dependencies": dependencies_of(original, folder),
-        "target": {target: {"dependencies": dependencies_of(table, folder)} for target, table in original.get("target", {}).items()},
+        "features": published,
+        "dependencies": dependencies_of(original, folder, enabled),
+        "target": {target: {"dependencies": dependencies_of(table, folder, enabled)} for target, table in original.get("target", {}).items()},
         "lints": {"rust": {"unexpected_cfgs": {"level": "warn", "check-cfg": known_conditions}}},
     }
 
 
-def dependencies_of(table: Table, folder: str) -> Table:
+def dependencies_of(table: Table, folder: str, enabled: set[str]) -> Table:
     dependencies = {}
     for name, local in table.get("dependencies", {}).items():
-        if local.get("optional") and not (folder == "." and f"dep:{name}" in ROOT_FEATURES["sdk"]):
+        if local.get("optional") and f"dep:{name}" not in enabled:
             continue
         shared = WORKSPACE["dependencies"][name]
         settings = {"version": shared} if isinstance(shared, str) else dict(shared)

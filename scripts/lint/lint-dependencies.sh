@@ -20,8 +20,19 @@ install_cargo_deny() {
 
 command -v cargo-deny >/dev/null || install_cargo_deny
 
+# The published SDK has generated manifests, which lack the features that packaging/rust_sdk.py does not name.
+check_published_sdk() (
+    work=$(mktemp -d)
+    trap 'rm -rf "$work"' EXIT
+    packaging/rust_sdk.py "$work/sdk" > /dev/null
+    cargo tree --quiet --manifest-path "$work/sdk/Cargo.toml" > /dev/null
+)
+
 case "$*" in
-    "") exec cargo deny --all-features check --hide-inclusion-graph licenses bans sources ;;
+    "")
+        check_published_sdk
+        exec cargo deny --all-features check --hide-inclusion-graph licenses bans sources
+        ;;
     advisories) ;;
     *) echo "Usage: $0 [advisories]" >&2; exit 2 ;;
 esac
