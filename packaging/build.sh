@@ -47,7 +47,8 @@ command -v dpkg-deb > /dev/null || { say "there is no dpkg here, so no Debian pa
 libraries() {
     mkdir -p "$work/debian"
     touch "$work/debian/control"
-    (cd "$work" && dpkg-shlibdeps -O "$root/usr/bin/$name" 2> "$work/said") || { cat "$work/said" >&2; return 1; }
+    # A compiler from elsewhere may put its own libgcc, which no package owns, before Debian's.
+    (cd "$work" && dpkg-shlibdeps -l"/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH)" -O "$root/usr/bin/$name" 2> "$work/said") || { cat "$work/said" >&2; return 1; }
 }
 
 command -v dpkg-shlibdeps > /dev/null || { say "dpkg-shlibdeps is missing; it is in Debian's package dpkg-dev"; exit 1; }
