@@ -208,7 +208,7 @@ export default {
   'warning.DECLARATION_IGNORED': '定义中的部分内容不会生效',
   'warning.HISTORY_INCOMPLETE': '没有记录表明部分补跑时间是否已成功',
   'warning.STEP_EXECUTES_NOTHING': '步骤有输入但没有类别，不会执行任何操作',
-  'warning.STEP_WILL_FAIL': '步骤引用了它无法使用的保密参数或普通参数',
+  'warning.STEP_WILL_FAIL': '步骤或请求引用了它无法使用的保密参数或普通参数',
   'warning.PAYLOAD_IGNORED': '步骤的任务数据将被条目取代',
   'warning.CLEANUP_RUNS_FIRST': '条件为“总是”的步骤没有前置步骤，将最先执行',
   'warning.NESTED_STEPS_CONTINUE': '工作流会在失败后停止，但其中的步骤组会继续执行',

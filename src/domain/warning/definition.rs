@@ -9,9 +9,11 @@ use crate::{Children, GateHold, GateLimits, JobSpec, Kind, OnFailure, ReportOn, 
 impl JobSpec {
     /// Returns the warnings about this definition. `stored_limits` are those of its gate, if they are known.
     pub fn warnings(&self, stored_limits: Option<GateLimits>) -> Vec<Warning> {
-        let mut found = Vec::new();
+        let (mut found, secrets) = (Vec::new(), Vec::from_iter(self.secret_params.reveal().keys().cloned()));
         if let Some(workflow) = &self.extension.workflow {
-            found = workflow.warnings(Some(&Vec::from_iter(self.secret_params.reveal().keys().cloned())));
+            found = workflow.warnings(Some(&secrets));
+        } else if lacks_secret(&self.kind, &self.payload, &secrets) {
+            found.push(Warning::of_field(WarningCode::StepWillFail, "payload".into(), SECRET_IS_MISSING));
         }
         if self.extension.sharding.as_ref().is_some_and(|it| it.children == Children::Broadcast)
             && self.extension.route.as_ref().is_some_and(|route| route.sticky_key.is_some())
@@ -58,6 +60,14 @@ fn has_retry_statuses(kind: &Kind, payload: &[u8]) -> bool {
     request_of(kind.as_str(), payload).is_some_and(|request| !request.retry_statuses.is_empty())
 }
 
+fn lacks_secret(kind: &Kind, payload: &[u8], secrets: &[String]) -> bool {
+    request_of(kind.as_str(), payload)
+        .is_some_and(|request| request.secret_names().any(|name| !secrets.iter().any(|known| known == name)))
+}
+
+/// It does not repeat the name, which may be the value by mistake.
+const SECRET_IS_MISSING: &str = "is a request that refers to a secret which it does not receive; add the secret to the job's \
+                                 secret_params, and to the secrets of any step that lists them";
 const NO_RETRIES: &str = "allows no retries, so `retry_statuses` has no effect; set `retries` (--retries)";
 const KEY_IS_TEXT: &str = "is used as literal text, because only an on-demand job's own gate takes its key from a param; write the value itself";
 
@@ -129,6 +139,12 @@ impl Workflow {
                 && has_retry_statuses(kind, payload)
             {
                 warn(WarningCode::DeclarationIgnored, "retry", NO_RETRIES);
+            }
+            if let (Some(kind), Some(payload), Some(received)) =
+                (&step.kind, &step.payload, step.secrets.as_deref().or(secrets))
+                && lacks_secret(kind, payload, received)
+            {
+                warn(WarningCode::StepWillFail, "payload", SECRET_IS_MISSING);
             }
             if step.when == When::Always && self.steps.len() > 1 && step.predecessors().next().is_none() {
                 let problem = format!(

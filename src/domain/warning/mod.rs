@@ -60,7 +60,7 @@ codes! {
     DeclarationIgnored "DECLARATION_IGNORED" "A part of a definition has no effect."
     HistoryIncomplete "HISTORY_INCOMPLETE" "No record shows whether some of the work has succeeded."
     StepExecutesNothing "STEP_EXECUTES_NOTHING" "A step has input but no kind."
-    StepWillFail "STEP_WILL_FAIL" "A step uses a secret or a param that it cannot use."
+    StepWillFail "STEP_WILL_FAIL" "A step or a request uses a secret or a param that it cannot use."
     PayloadIgnored "PAYLOAD_IGNORED" "Items replace a step's payload."
     CleanupRunsFirst "CLEANUP_RUNS_FIRST" "An `always` step has no predecessor."
     GateKeyIsText "GATE_KEY_IS_TEXT" "A gate key such as `param:env` is not resolved."

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::support::cluster::Cluster;
+use crate::support::dynamic_client::DynamicClient;
 use crate::support::raw_http::{JSON, get, post, send};
 
 const PATH: &str = "/v1/groups/g/tasks/t";
@@ -143,5 +144,36 @@ async fn omitted_parts_of_a_command_or_request_are_kept() {
     let steps = json!([{ "name": "b", "command": "pwd" }]);
     assert_eq!(patch(json!({ "steps": steps })).await, 400, "they would lose the directory");
     assert_eq!(patch(json!({ "steps": steps, "dir": "/var" })).await, 200);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn request_that_names_a_missing_secret_is_rejected() {
+    let cluster = Cluster::of(1).await;
+    let client = DynamicClient::new(&cluster, 0, "");
+    let request = json!({ "url": "https://example.com/run", "bearer_token": { "secret": "hunter2" } });
+    let (secrets, kind) = (json!({ "hunter2": "value", "other": "value" }), "raftsman.http");
+    let payload = request.to_string();
+    let call = job(&json!({ "kind": kind, "payload": payload }));
+    let step = json!({ "name": "a", "kind": kind, "payload": payload });
+    let group = json!({ "name": "g", "steps": [step], "secrets": { "names": ["other"] } });
+    let restricted = job(&json!({ "kind": "workflow", "steps": [group], "secret_params": secrets }));
+    let assert_rejected = async |name: &str, request: Value| {
+        let text = match client.call(name, request).await {
+            Ok(response) => response.to_string(),
+            Err(error) => error.to_string(),
+        };
+        assert!(text.contains("refers to a secret") && !text.contains("hunter2"), "{name}: {text}");
+    };
+    assert_rejected("SubmitJob", json!({ "job": call })).await;
+    assert_rejected("SubmitJob", json!({ "job": restricted })).await;
+    assert_rejected("ApplyJobs", json!({ "job_set": "s", "jobs": [{ "job": call }] })).await;
+
+    let id = client.submit(job(&json!({ "kind": kind, "payload": payload, "secret_params": secrets }))).await;
+    assert_rejected("Update", json!({ "job_id": id, "job": {}, "update_mask": "secret_params" })).await;
+    let stored = json!({ "job": call, "stored_secret_params": ["hunter2"] });
+    let applied =
+        client.ok("ApplyJobs", json!({ "job_set": "s", "take_over": true, "jobs": [stored] })).await;
+    assert_eq!(applied["results"][0]["outcome"], "UPDATED", "{applied}");
     cluster.stop().await;
 }
