@@ -129,6 +129,8 @@ struct GroupCounters {
     suspended: u64,
     cron: u64,
     repeat: u64,
+    /// The part of `repeat` that are on-demand jobs.
+    on_demand: u64,
     /// Periodic jobs that have only executing runs left.
     ending: u64,
 }
@@ -145,7 +147,7 @@ pub struct GroupCounts {
     pub suspended: u64,
     /// Cron jobs that have occurrences left.
     pub cron: u64,
-    /// Repeat jobs that have occurrences left.
+    /// Repeat jobs that have occurrences left, and on-demand jobs.
     pub repeat: u64,
     /// Periodic jobs that have only active runs left.
     pub ending: u64,
@@ -374,9 +376,15 @@ impl Indexes {
     /// Like [`Indexes::group`], but faster because it reports `executing` as 0.
     pub fn group_without_executing(&self, group: &NodeGroup) -> GroupCounts {
         let of = self.by_group.get(group).copied().unwrap_or_default();
-        let GroupCounters { waiting, suspended, cron, repeat, ending } = of;
+        let GroupCounters { waiting, suspended, cron, repeat, ending, on_demand: _ } = of;
         let ready = self.ready.get(group).map_or(0, ReadyGroup::len) as u64;
         GroupCounts { waiting, ready, executing: 0, suspended, cron, repeat, ending }
+    }
+
+    /// The number of on-demand jobs among the repeat jobs of each node group that has any.
+    pub(crate) fn on_demand_counts(&self) -> BTreeMap<NodeGroup, u64> {
+        let groups = self.by_group.iter().filter(|(_, of)| of.on_demand > 0);
+        groups.map(|(group, of)| (group.clone(), of.on_demand)).collect()
     }
 
     /// The session's effective concurrency. It is 0 if the session is drained or unknown.
@@ -780,7 +788,10 @@ impl Indexes {
     }
 
     fn insert_periodic(&mut self, job: JobId, row: &PeriodicRow) {
-        self.count(&row.node_group, |of| *of.counter_for(&row.recurrence) += 1);
+        self.count(&row.node_group, |of| {
+            *of.counter_for(&row.recurrence) += 1;
+            of.on_demand += u64::from(accepts_triggers(row));
+        });
         self.calendars.insert_job(job, row);
         self.pauses.insert_periodic(row);
         if let Some(at) = row.due_at() {
@@ -795,7 +806,10 @@ impl Indexes {
     }
 
     fn remove_periodic(&mut self, job: JobId, row: &PeriodicRow) {
-        self.count(&row.node_group, |of| *of.counter_for(&row.recurrence) -= 1);
+        self.count(&row.node_group, |of| {
+            *of.counter_for(&row.recurrence) -= 1;
+            of.on_demand -= u64::from(accepts_triggers(row));
+        });
         self.calendars.remove_job(job, row);
         self.pauses.remove_periodic(row);
         if let Some(at) = row.due_at() {
@@ -808,6 +822,11 @@ impl Indexes {
 
 fn active_run(row: Option<&Row>) -> Option<&ActiveRun> {
     if let Some(Row::Active(active)) = row { Some(active) } else { None }
+}
+
+/// Whether the row belongs to an on-demand job that was not cancelled.
+fn accepts_triggers(row: &PeriodicRow) -> bool {
+    row.extension.on_demand && matches!(row.recurrence, Recurrence::Grid { .. })
 }
 
 impl GroupCounters {

@@ -31,6 +31,17 @@ fn as_worker(mut request: Value) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn on_demand_jobs_do_not_count_as_repeating() {
+    let cluster = Cluster::of(1).await;
+    let client = DynamicClient::new(&cluster, 0, "");
+    client.submit(json!({ "task_id": "a", "node_group": "trade", "kind": "k", "on_demand": true })).await;
+    let repeat = json!({ "interval": "3600s" });
+    client.submit(json!({ "task_id": "b", "node_group": "trade", "kind": "k", "repeat": repeat })).await;
+    assert_eq!(client.ok("ListNodeGroups", json!({})).await["node_groups"][0]["counts"]["repeat"], 1);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn group_is_counted_paused_and_emptied() {
     let cluster = Cluster::of(1).await;
     let (client, tracker) = (client(&cluster).await, SdkTracker::of(&cluster));

@@ -205,7 +205,7 @@ pub(crate) fn counts(view: &GroupView) -> pb::JobCounts {
         executing: live.executing,
         suspended: live.suspended,
         cron: live.cron,
-        repeat: live.repeat,
+        repeat: live.repeat - view.on_demand,
         ending: live.ending,
         finished: row.retained,
         submitted: row.submitted,

@@ -37,6 +37,7 @@ pub struct CountsSnapshot {
     /// The counts per group. Of the executing runs, they include only workflows, which no TaskTracker executes.
     pub(super) groups: BTreeMap<NodeGroup, GroupCounts>,
     pub(super) suspended_schedules: BTreeMap<NodeGroup, u64>,
+    pub(super) on_demand: BTreeMap<NodeGroup, u64>,
 }
 
 /// A TaskTracker's row with its number of executing runs.
@@ -72,6 +73,7 @@ impl Tables {
             load: self.load_snapshot(),
             groups: indexes.groups().into_iter().map(counts).collect(),
             suspended_schedules: indexes.pauses().suspended_schedules().clone(),
+            on_demand: indexes.on_demand_counts(),
         }
     }
 }

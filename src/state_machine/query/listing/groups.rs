@@ -27,6 +27,8 @@ pub struct GroupView {
     pub slots: u64,
     pub paused: Option<GroupPause>,
     pub suspended_schedules: u64,
+    /// The part of [`GroupCounts::repeat`] that are on-demand jobs.
+    pub on_demand: u64,
 }
 
 impl Rows<'_> {
@@ -49,6 +51,9 @@ impl Rows<'_> {
         }
         for (group, count) in &counts.suspended_schedules {
             view(group.clone(), &|view| view.suspended_schedules = *count);
+        }
+        for (group, count) in &counts.on_demand {
+            view(group.clone(), &|view| view.on_demand = *count);
         }
         let (mut own_pauses, all_paused) =
             (BTreeMap::from_iter(self.own_pauses()?), self.all_groups_pause()?);
@@ -96,6 +101,7 @@ impl GroupView {
             slots: 0,
             paused: None,
             suspended_schedules: 0,
+            on_demand: 0,
         }
     }
 }
