@@ -47,7 +47,8 @@ export function serverText(key, english, values = {}) {
 }
 
 /** The server's phrases for the state DEAD. The surrounding words keep a job's own error from matching. */
-const DEAD_PHRASES = /(?<=\b(job|run) [\d./]+\)? )(is|became) dead|(is|are) dead(?= \(no retries| and is not retried)/g
+const DEAD_PHRASES =
+  /(?<=\b(job|run) [\d./]+\)? )(is|became) dead|(is|are|become) (dead|DEAD)(?= \(no retries| and is not retried)/g
 
 /** The console has one name for the states FAILED and DEAD. @param {string} message */
 export const deadAsFailed = (message) => message.replace(DEAD_PHRASES, 'failed')

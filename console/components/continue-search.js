@@ -8,7 +8,7 @@ import { notify } from './notifications.js'
  * Requests pages until one has a match, and opens that page.
  * @template {'/v1/jobs' | '/v1/logs' | '/v1/schedules'} Path
  * @param {Path} path @param {ApiQuery<Path>} query @param {string | undefined} token the page token to start from
- * @param {(response: ApiResponse<Path>) => unknown[]} rowsOf
+ * @param {(response: ApiResponse<Path>) => unknown[] | Promise<unknown[]>} rowsOf
  * @param {(looked: number) => void} onProgress receives the number of pages requested
  */
 export async function findNextMatch(path, query, token, rowsOf, onProgress) {
@@ -16,7 +16,7 @@ export async function findNextMatch(path, query, token, rowsOf, onProgress) {
   for (let pages = 1; token && location.search === view; pages += 1) {
     onProgress(pages)
     const page = await read(path, { ...query, page_token: token })
-    if (rowsOf(page).length) break
+    if ((await rowsOf(page)).length) break
     token = /** @type {{next_page_token?: string}} */ (page).next_page_token
   }
   if (location.search !== view) return

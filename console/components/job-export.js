@@ -31,7 +31,8 @@ export async function download(filter, progress, keep) {
     const text = await readText('/v1/jobs', { ...filter, page_size: PAGE_SIZE, page_token: token })
     /** @type {Api<'ListJobsResponse'>} */
     const page = JSON.parse(text)
-    const rows = objects(rawField(text, ['jobs']) ?? '').filter((_, at) => keep?.(page.jobs[at]) ?? true)
+    const kept = keep && new Set(await keep(page.jobs))
+    const rows = objects(rawField(text, ['jobs']) ?? '').filter((_, at) => kept?.has(page.jobs[at]) ?? true)
     const lines = await withPayloads(rows.slice(0, ROWS_MAX - listed), (done) => progress(listed + done))
     parts.push(new Blob(lines.map((line) => `${line}\n`)))
     listed += rows.length

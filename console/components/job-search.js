@@ -2,7 +2,10 @@
 // matches follow.
 import { read } from '../app/api.js'
 
-/** @typedef {(row: Api<'StoredJob'>) => boolean} RowFilter a condition that the API cannot express */
+/**
+ * Returns the rows that meet a condition which the API cannot express.
+ * @typedef {(rows: Api<'StoredJob'>[], signal?: AbortSignal) => Promise<Api<'StoredJob'>[]>} RowFilter
+ */
 
 const PAGE_SIZE_MAX = 1000
 /** One load makes at most this many requests. The user can then continue with the next page. */
@@ -23,7 +26,7 @@ export async function searchJobs(query, keep, signal) {
     // The pages grow while `keep` drops their rows, so that a rare match needs few requests.
     const page_size = keep ? Math.min(PAGE_SIZE_MAX, query.page_size * 2 ** requests) : query.page_size - jobs.length
     const page = await read('/v1/jobs', { ...query, page_size, page_token }, signal)
-    jobs.push(...(keep ? page.jobs.filter(keep) : page.jobs))
+    jobs.push(...(keep ? await keep(page.jobs, signal) : page.jobs))
     page_token = page.next_page_token
   } while (page_token && jobs.length < query.page_size && ++requests < REQUESTS_MAX)
   return { jobs, next_page_token: page_token }

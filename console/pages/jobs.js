@@ -31,7 +31,7 @@ import { InputPreview, jobLabel, jobName } from '../components/job-name.js'
 import { searchJobs, selectKept } from '../components/job-search.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { Ownership } from '../components/run-summary.js'
-import { hasFailed, isUnresolved, Resolution, RunTag } from '../components/run-timeline.js'
+import { hasFailed, Resolution, RunTag } from '../components/run-timeline.js'
 import { Schedule } from '../components/schedule.js'
 import { HealthBadge, healthReason, isInProgress } from '../components/schedule-health.js'
 import { waitReason } from '../components/wait-reason.js'
@@ -41,7 +41,8 @@ const QUEUES = ['WAITING', 'RETRYING', 'READY', 'EXECUTING', 'CRON', 'REPEAT', '
 /** The queues whose rows are runs rather than jobs. */
 const RUN_QUEUES = new Set(['WAITING', 'RETRYING', 'READY', 'EXECUTING', 'FINISHED', 'DEAD'])
 const FAILED_STATES = 'FAILED,DEAD'
-const STATES = ['WAITING', 'READY', 'EXECUTING', 'SUSPENDED', 'SUCCEEDED', FAILED_STATES, 'SKIPPED', 'CANCELLED']
+const ACTIVE_STATES = ['WAITING', 'READY', 'EXECUTING', 'SUSPENDED']
+const STATES = [...ACTIVE_STATES, 'SUCCEEDED', FAILED_STATES, 'SKIPPED', 'CANCELLED']
 const TYPES = ['REAL_TIME', 'TRIGGER_TIME', 'CRON', 'REPEAT', 'ON_DEMAND']
 const FILTERS = [
   'task',
@@ -123,19 +124,22 @@ function rowActionsOf(queue, row) {
 /** Lists have no advice, so a row leaves it to the run's page whether failed work should run again. @param {Api<'StoredJob'>} row */
 const needsAdvice = ({ run }) => hasFailed(run) || run?.outcome_unknown
 
-/** Whether a periodic job waits for its next occurrence after a failed run. @param {Api<'StoredJob'>} row */
-const isFailing = ({ state, run }) => state === 'WAITING' && isUnresolved(run)
-
 /** @param {Api<'StoredJob'>} row */
 const errorOf = ({ run }) => errorLine(run) || errorLine(run?.attempts?.at(-1))
 
 /**
- * The API lists a failing schedule as WAITING, but its label is Failed. These two filters therefore also check each row.
+ * The API lists a failing schedule in one of the active states, but its label is Failed. Two filters therefore also check each row.
  * @param {string} queue @returns {import('../components/job-search.js').RowFilter | undefined}
  */
 function labelFilter(queue) {
-  if (!queue && queryParam('state') === FAILED_STATES) return (row) => row.state !== 'WAITING' || isFailing(row)
-  if (!queue && queryParam('state') === 'WAITING') return (row) => !isFailing(row)
+  const state = queryParam('state')
+  if (queue || (state !== FAILED_STATES && state !== 'WAITING')) return undefined
+  return async (rows, signal) => {
+    const health = await readHealth(rows, signal)
+    const isFailed = (/** @type {Api<'StoredJob'>} */ row) =>
+      !ACTIVE_STATES.includes(row.state) || health.get(row.job_id)?.health === 'FAILING'
+    return rows.filter((row) => isFailed(row) === (state === FAILED_STATES))
+  }
 }
 
 function filter(queue = queryParam('queue')) {
@@ -148,7 +152,7 @@ function filter(queue = queryParam('queue')) {
   const suspended = queue === 'SUSPENDED'
   const type = filterValue(queue, 'type')
   const states = filterValue(queue, 'state').split(',').filter(Boolean)
-  if (!queue && queryParam('state') === FAILED_STATES) states.push('WAITING')
+  if (!queue && queryParam('state') === FAILED_STATES) states.push(...ACTIVE_STATES)
   return {
     ...queueQuery(suspended ? '' : queue),
     failure_group: filterValue(queue, 'failures'),
@@ -160,7 +164,7 @@ function filter(queue = queryParam('queue')) {
     kind: queryParam('kind'),
     states: suspended ? [queue] : states,
     job_type: type === 'ON_DEMAND' ? 'REPEAT' : type,
-    on_demand: type === 'ON_DEMAND' ? true : type === 'REPEAT' ? false : undefined,
+    on_demand: type === 'ON_DEMAND' ? true : [type, queue].includes('REPEAT') ? false : undefined,
     tasktracker: queryParam('tasktracker'),
     // A workflow itself never waits for a retry, so its steps stand for it.
     top_level_only: showsChildren() || queue === 'RETRYING' ? undefined : true,
@@ -172,7 +176,7 @@ function filter(queue = queryParam('queue')) {
 
 /**
  * Reads the health of the active periodic jobs among the rows, because a job's state does not say whether its schedule works.
- * @param {Api<'StoredJob'>[]} rows @param {AbortSignal} signal @returns {Promise<Map<string, Api<'ScheduleStatus'>>>}
+ * @param {Api<'StoredJob'>[]} rows @param {AbortSignal} [signal] @returns {Promise<Map<string, Api<'ScheduleStatus'>>>}
  */
 async function readHealth(rows, signal) {
   const ids = rows
@@ -268,7 +272,7 @@ export default function Jobs() {
     })
   const continueSearch = () =>
     withProgress(() =>
-      findNextMatch('/v1/jobs', query, data?.next_page_token, (page) => page.jobs.filter(keep ?? Boolean), setFound),
+      findNextMatch('/v1/jobs', query, data?.next_page_token, ({ jobs }) => keep?.(jobs) ?? jobs, setFound),
     )
   const exportRows = () => withProgress(() => download(filter(), setFound, keep))
   const ended = queue === 'FINISHED' || queue === 'DEAD'

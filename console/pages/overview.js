@@ -25,7 +25,7 @@ import { InputPreview, jobName } from '../components/job-name.js'
 import { lazy } from '../components/lazy.js'
 import { Pauses } from '../components/pauses.js'
 import { Button } from '../components/permissions.js'
-import { groupByCause, isFailure, ProblemBadge, problemText, problemTone, problemUrl } from '../components/problems.js'
+import { groupByCause, isFailure, ProblemBadge, problemText, problemUrl } from '../components/problems.js'
 
 const Activity = lazy(async () => (await import('../components/activity.js')).Activity)
 // The dialogs behind the buttons do not fit in the first page, so a row of failures begins with disabled ones.
@@ -80,21 +80,6 @@ const isCovered = ({ rule, subject }, problems) =>
 
 /** @param {Api<'Alarm'>} alarm */
 const groupOf = ({ subject }) => subject.split('/')[0]
-
-/**
- * Whether an alarm only waits to recover, or counts failures that are all closed or belong to recovered schedules.
- * @param {Api<'Alarm'>} alarm @param {Partial<Api<'ListProblemsResponse'>> | undefined} found
- */
-function isRecovering({ rule, subject, recovering }, found) {
-  if (recovering) return true
-  if (!found || !['failure_ratio', 'dead_run'].includes(rule)) return false
-  const { problems = [], incomplete, open_failures_incomplete, read } = found
-  if (incomplete || open_failures_incomplete || read?.consistency === 'STALE') return false
-  // A step can fail in another node group than that of its workflow.
-  return !problems.some(
-    (it) => (it.node_group === subject || it.step) && (it.failure_group || problemTone(it) === 'bad'),
-  )
-}
 
 /** @param {string} text */
 const sentence = (text) => html`<p class="sentence" title=${text}>${text}</p>`
@@ -204,8 +189,8 @@ function rowsOf(found, raised, group) {
   const listed = ofGroup.filter(
     (alarm) => !isCovered(alarm, known) && !(OUTAGE_SYMPTOMS.test(alarm.rule) && unserved.includes(groupOf(alarm))),
   )
-  const recovering = listed.filter((alarm) => isRecovering(alarm, found))
-  const alarms = listed.filter((alarm) => !recovering.includes(alarm))
+  const recovering = listed.filter((alarm) => alarm.recovering)
+  const alarms = listed.filter((alarm) => !alarm.recovering)
   const all = [
     ...alarms.filter(({ severity }) => severity === 'CRITICAL'),
     ...groupByCause(problems),

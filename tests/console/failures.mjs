@@ -209,6 +209,26 @@ visit('the state filters agree with the labels, also for a selection', cluster, 
   assert.deepEqual(await Promise.all([failing, idle].map(async ({ id }) => (await call('GET', `/v1/jobs/${id}`)).job.state)), ['SUSPENDED', 'WAITING'])
 })
 
+visit('the filter Failed has a failing schedule whose next run is active', cluster, async ({ page }, { call }) => {
+  const [failing, healthy] = [await submit(call, 'active', { ...DISTANT, payload: 'exit 1' }), await submit(call, 'active', DISTANT)]
+  await call('POST', `/v1/jobs/${failing.id}/trigger`, {})
+  await ended(call, failing.id)
+  for (const { id } of [failing, healthy]) {
+    await call('POST', `/v1/jobs/${id}/trigger`, { overrides: { payload: 'sleep 600' } })
+    await until('it executes', async () => (await call('GET', `/v1/jobs/${id}`)).job.state === 'EXECUTING')
+  }
+  await page.goto('/jobs?task=active-&state=FAILED,DEAD')
+  await until('the failing one is listed', async () => (await namesOf(page)).join() === failing.task)
+  for (const { id } of [failing, healthy]) await call('POST', `/v1/jobs/${id}/cancel`, {})
+})
+
+visit('the tab of repeating jobs has no on-demand job', cluster, async ({ page }, { call }) => {
+  const repeating = await submit(call, 'repeats', { repeat: { interval: '24h' } })
+  await submit(call, 'repeats', { on_demand: true })
+  await page.goto('/jobs?queue=REPEAT&task=repeats-')
+  await until('only the repeating one is listed', async () => (await namesOf(page)).join() === repeating.task)
+})
+
 visit('no list of runs offers Run now', cluster, async ({ page }, { call }) => {
   const { id } = await submit(call, 'staged', { on_demand: true })
   await call('POST', `/v1/jobs/${id}/trigger`, { overrides: { payload: 'exit 1' } })

@@ -135,10 +135,12 @@ visit('recovering alarms are folded, and need no attention', cluster, async ({ p
     { isFolded: false, found: { problems: [failure] } },
     { isFolded: false, found: { incomplete: true } },
     { isFolded: false, alarm: { rule: 'backlog_age' } },
+    // Runs can keep failing although each failure is closed at once.
+    { isFolded: false },
+    { isFolded: false, alarm: { rule: 'dead_run' } },
+    { isFolded: false, found: { recovered: [failure], recovered_schedules: 1 } },
     { isFolded: true, found: { problems: [failure] }, alarm: { recovering: true } },
     { isFolded: true, alarm: { rule: 'backlog_age', recovering: true } },
-    { isFolded: true, alarm: { rule: 'dead_run' } },
-    { isFolded: true, found: { recovered: [failure], recovered_schedules: 1 } },
   ]) {
     await page.goto('/')
     await sees(current.isFolded ? 'Recovering alarms' : 'Critical')
