@@ -100,6 +100,27 @@ async fn proxy_identity_reaches_the_leader_and_revocation_ends_its_streams() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_shows_live_progress_to_a_proxy_identity() {
+    let (cluster, admin) = behind_proxy(3, "127.0.0.1").await;
+    let id = admin.submit(json!({ "task_id": "t", "node_group": "trade", "kind": "k" })).await;
+    let as_worker = |field: &str, value: Value| json!({ "node_group": "trade", "identity": "w", "start_number": "1", field: value });
+    let started = async || admin.ok("Poll", as_worker("capacity", 1.into())).await["jobs"].get(0).cloned();
+    let execution = wait::until_async("an execution", started).await["execution"].take();
+    let follower = (cluster.leader().await + 1) % 3;
+    wait::until_async("the progress", async || {
+        admin
+            .ok("Report", as_worker("progress", json!([{ "execution": execution, "done": 7, "total": 9 }])))
+            .await;
+        let identify = |get: reqwest::RequestBuilder| get.header("x-user", "ann").header("x-groups", "staff");
+        let page =
+            Browser::new(&cluster, follower).send(Method::GET, &format!("/v1/jobs/{id}"), identify).await;
+        serde_json::from_str::<Value>(&page.text).unwrap()["job"]["run"]["progress"]["done"] == 7
+    })
+    .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_keeps_one_session_for_each_person_and_serves_them_without_a_quorum() {
     let (cluster, admin) = behind_proxy(3, "127.0.0.1").await;
     let follower = (cluster.leader().await + 1) % 3;
