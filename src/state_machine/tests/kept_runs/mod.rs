@@ -2,8 +2,8 @@
 
 use expect_test::expect;
 use raftsman_domain::{
-    Action, BizLogLevel, BizLogLine, JobId, JobSpec, Millis, Position, RepeatSchedule, RunId, Schedule, Step,
-    Workflow,
+    Action, BizLogLevel, BizLogLine, Children, JobId, JobSpec, Millis, Position, RepeatSchedule, RunId,
+    Schedule, Step, Workflow,
 };
 
 use super::helpers::{cancel, operation, plain_job};
@@ -11,7 +11,7 @@ use super::random::Rng;
 use crate::fixture::Fixture;
 use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{BizLog, Dismiss, ExecutionLines, RequestKey, RunRef, SetLimits};
-use crate::schema::level::NEWEST;
+use crate::schema::level::{NEWEST, V0_1_3};
 use crate::schema::limits::{KEPT_LOG_BYTES_MAX, Limits};
 use crate::schema::row::{JobLogKind, KeptRow, Row};
 use crate::{Command, Effect, Key, LogEntry};
@@ -58,6 +58,30 @@ fn scheduled_workflow_keeps_the_logs_of_the_steps_of_its_latest_runs() {
     it.clean_up_after(8 * DAY);
     let is_left = |(key, _): &(Key, Row)| matches!(key, Key::Kept(_) | Key::Job(_) | Key::JobLog(..));
     assert_eq!(it.rows().into_iter().find(is_left), None);
+}
+
+#[test]
+fn every_child_of_a_fan_out_keeps_its_log_while_there_is_room() {
+    for (level, expected) in [(NEWEST, 14), (V0_1_3, 10)] {
+        let mut it = cluster(level, |_| ());
+        let (mut spec, interval) = (plain_job("monthly"), Millis::from_secs(3000 * DAY));
+        let mut step = Step { kind: Some(spec.kind.clone()), ..Step::new("load".parse().unwrap()) };
+        (step.fan_out.children, step.fan_out.parallel) = (Children::Shards(14), 1);
+        spec.extension.workflow = Some(Workflow { steps: vec![step], ..Workflow::default() }.into());
+        spec.schedule =
+            Schedule::Repeat(RepeatSchedule { interval, count: None, first: Some(it.now + interval) });
+        let monthly = it.submit(spec).job;
+        it.run(Command::Trigger(operation(monthly)));
+        let children = [(); 14].map(|()| it.execute_with_log(&long_log(1), Action::ExecuteSuccess));
+        let logged = |it: &Fixture| children.iter().filter(|child| !it.output(**child).is_empty()).count();
+        it.clean_up_after(400 * DAY);
+        assert_eq!(logged(&it), expected);
+
+        let kept = it.machine.tables().meta().extension.kept_log_bytes;
+        it.limit(|limits| limits.job_log_bytes_max = 2 * kept);
+        it.clean_up_after(1);
+        assert_eq!(logged(&it), 10);
+    }
 }
 
 #[test]

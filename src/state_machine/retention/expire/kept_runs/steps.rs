@@ -4,11 +4,15 @@ use raftsman_domain::{Position, RunId};
 
 use super::first_latest_of;
 use crate::schema::key::Key;
+use crate::schema::level::Rule;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
-/// How many children of one step are kept, so that a large fan-out leaves room for other schedules.
-const CHILDREN_MAX: u32 = 10;
+/// How many children of one step are always kept.
+const CHILDREN_MIN: u32 = 10;
+/// Further children are kept only within this fraction of each size limit, so that a large fan-out leaves room for other
+/// schedules and for recent runs.
+const SHARE_DIVISOR: u64 = 4;
 
 /// Returns those of the sorted `runs` that are such steps and have a log. It reads only the jobs of runs with a log.
 pub(super) fn of_latest_runs(change: &Change<'_>, mut runs: &[RunId]) -> Result<Vec<RunId>, BaseError> {
@@ -38,6 +42,16 @@ pub(super) fn is_of_latest_run(change: &Change<'_>, run: RunId) -> Result<bool, 
     // A child has one run.
     let job = if run.number == 0 { change.job(run.job)? } else { None };
     let parent = job.as_ref().and_then(|job| job.spec.extension.parent.as_ref());
-    let Some(parent) = parent.filter(|parent| parent.index < CHILDREN_MAX) else { return Ok(false) };
+    let Some(parent) = parent.filter(|parent| parent.index < CHILDREN_MIN || has_room(change)) else {
+        return Ok(false);
+    };
     Ok(first_latest_of(change, parent.root.job)?.is_some_and(|first| parent.root.number >= first))
+}
+
+fn has_room(change: &Change<'_>) -> bool {
+    let (limits, totals) = (change.limits(), &change.tables_before().meta().extension);
+    let run_bytes_max = limits.extension.finished_bytes_max;
+    Rule::KeptRunsHaveAllChildren.applies_at(change.feature_level())
+        && (run_bytes_max == 0 || totals.kept_run_bytes < run_bytes_max / SHARE_DIVISOR)
+        && totals.kept_log_bytes < limits.job_log_bytes_max / SHARE_DIVISOR
 }
