@@ -17,6 +17,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::listing::Order;
 use super::lookup::{RunState, RunView};
+use super::work::changed_work;
 use crate::schema::key::Key;
 use crate::schema::row::{FinalState, HistoryRow, JobRow, PeriodicRow, Row};
 use crate::schema::run_summary::SuccessfulTimes;
@@ -238,7 +239,9 @@ impl Rows<'_> {
         let (same_range, mut work) = (self.backfill_task_id((job, spec), range)?, 0);
         for backfill in self.backfill_candidates((job, spec), WORK_MAX / WORK_PER_BACKFILL + 1)? {
             work += WORK_PER_BACKFILL;
-            if let Some(row) = self.job_row(backfill)?.filter(|row| named_source(&row.spec) == Some(job)) {
+            if let Some(row) = self.job_row(backfill)?
+                && self.does_work_of(&row.spec, (job, spec))?
+            {
                 let mut found = CoveredTimes::default();
                 work += self.read_coverage((backfill, &row), range, &mut found)?;
                 if (&row.spec.node_group, &row.spec.task_id) == (&spec.node_group, &same_range) {
@@ -251,6 +254,17 @@ impl Rows<'_> {
             }
         }
         Ok(Some(covered))
+    }
+
+    /// Whether a backfill belongs to the job, or to an earlier one with the same task key and work.
+    fn does_work_of(&self, backfill: &JobSpec, (job, spec): (JobId, &JobSpec)) -> Result<bool, BaseError> {
+        let Some(source) = named_source(backfill) else { return Ok(false) };
+        let is_predecessor = |earlier: Arc<JobRow>| {
+            (&earlier.spec.node_group, &earlier.spec.task_id) == (&spec.node_group, &spec.task_id)
+                && shares_scope(backfill, spec)
+                && changed_work(self.meta().feature_level, &earlier.spec, spec).is_empty()
+        };
+        Ok(source == job || source < job && self.job_row(source)?.is_some_and(is_predecessor))
     }
 
     /// Returns the last scheduled time in the job's retained history.

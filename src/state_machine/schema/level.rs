@@ -184,6 +184,8 @@ pub enum Rule {
     BadJobsDoNotBlockKeys,
     /// The row of a TaskTracker keeps the time at which its identity first came online.
     TrackersRecordTheirArrival,
+    /// The retry of a successful backfill runs the tolerated failures inside its times.
+    RetriesReachBackfilledTimes,
     /// A kept run of a scheduled workflow keeps the logs of all its children while there is room.
     KeptRunsHaveAllChildren,
 }

@@ -4,17 +4,18 @@ use std::sync::Arc;
 
 use raftsman_domain::{
     Action, BackfillOrigin, Children, FanOut, JobId, JobPatch, Millis, RunId, RunOverrides, SecretParams,
-    Timestamp,
+    Step, Timestamp,
 };
 
 use super::every_minute;
 use crate::fixture::Fixture;
 use crate::query::backfills::{backfill_job, description, unsettled_from};
 use crate::schema::command::{RequestKey, Retry, RetryTarget, TriggerWith};
-use crate::schema::level::{CHECKPOINTS, COMPOSITION, HISTORY_BYTES, NEWEST, PLANS, Rule};
+use crate::schema::level::{CHECKPOINTS, COMPOSITION, HISTORY_BYTES, NEWEST, PLANS, Rule, V0_1_3};
 use crate::schema::reply::Rejection;
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{cancel, operation};
+use crate::tests::workflows::{step, workflow};
 use crate::{Command, Reply};
 
 /// Returns a job whose first three runs are dead, and their scheduled times.
@@ -189,6 +190,56 @@ fn resubmitted_job_inherits_the_successful_times_of_the_same_work() {
         let second =
             it.submit(raftsman_domain::JobSpec { payload: payload.into(), ..every_minute("report") }).job;
         assert_eq!(it.machine.tables().successful_times(second).unwrap().contains(time), inherits);
+    }
+}
+
+#[test]
+fn resubmitted_job_sees_the_running_backfill_of_a_predecessor_with_the_same_work() {
+    for (task, payload, is_seen) in [("report", "", true), ("report", "other", false), ("other", "", false)] {
+        // The names differ only beyond the part that the task id of a backfill keeps.
+        let named = |task| every_minute(&format!("{}{task}", "x".repeat(40)));
+        let mut it = Fixture::with_tracker();
+        let first = it.submit(named("report")).job;
+        it.run(cancel(first));
+        let times = [120, 60].map(|seconds| it.now - Millis::from_secs(seconds));
+        backfill(&mut it, first, &times);
+        let push = it.only_push();
+        let spec = raftsman_domain::JobSpec { payload: payload.into(), ..named(task) };
+        let second = it.submit(spec.clone()).job;
+        it.complete(&push, Action::ExecuteSuccess);
+        let covered =
+            it.machine.tables().covered_times((second, &spec), &(times[0]..it.now)).unwrap().unwrap();
+        let found = [covered.has_succeeded(times[0]), covered.in_progress.contains(&times[1])];
+        assert_eq!(found, [is_seen; 2], "{task} {payload}");
+    }
+}
+
+#[test]
+fn retry_of_a_successful_backfill_runs_only_the_tolerated_failures_inside_its_times() {
+    for level in [NEWEST, V0_1_3] {
+        let (mut it, mut spec) = (Fixture::with_tracker_at(level), every_minute("report"));
+        let steps = vec![step("load", &[]), Step { optional: true, ..step("mail", &["load"]) }];
+        spec.extension.workflow = Some(workflow(steps));
+        spec.extension.start = Some(it.now + Millis::from_secs(86_400));
+        let job = it.submit(spec).job;
+        let times = [120, 60].map(|seconds| it.now - Millis::from_secs(seconds));
+        let run = backfill(&mut it, job, &times);
+        for fails in [false, false, false, true] {
+            it.wait(1);
+            execute(&mut it, if fails { Action::ExecuteFailed } else { Action::ExecuteSuccess });
+        }
+        it.wait(1);
+        assert_eq!(it.final_state(run), crate::schema::row::FinalState::Succeeded);
+        let target = RetryTarget::Run(run);
+        let reply =
+            it.run(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+        let Reply::Retried(retry) = reply else {
+            assert_eq!(level, V0_1_3, "{reply:?}");
+            continue;
+        };
+        let ran =
+            Vec::from_iter(it.finish(retry).iter().map(|push| (push.spec.kind.to_string(), push.planned)));
+        assert_eq!((level, ran), (NEWEST, vec![("mail".to_owned(), times[1])]));
     }
 }
 

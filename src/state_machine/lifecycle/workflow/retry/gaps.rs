@@ -6,6 +6,7 @@ use raftsman_domain::{Children, Step, Workflow};
 
 use crate::lifecycle::workflow::graph_edits::cleanup;
 use crate::query::work::step_edits::step_of;
+use crate::schema::level::Rule;
 use crate::schema::workflow::{ChildRow, RetryScope, StepRow, StepState, WorkflowId, WorkflowRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -70,7 +71,7 @@ impl Gaps {
         child: &ChildRow,
     ) -> Result<bool, BaseError> {
         let has_items = child.end.as_ref().is_some_and(|end| end.items.is_some());
-        let Some(id) = child.steps_in(id).filter(|_| self.reaches_into(step) && !has_items) else {
+        let Some(id) = child.steps_in(id).filter(|_| self.reaches_into(change, step) && !has_items) else {
             return Ok(false);
         };
         let (old, progress) = (change.definition(id)?, change.workflow(id)?);
@@ -100,7 +101,7 @@ impl Gaps {
         row: &StepRow,
         step: &Step,
     ) -> Result<bool, BaseError> {
-        if !self.reaches_into(step) {
+        if !self.reaches_into(change, step) {
             return Ok(false);
         }
         for index in 0..row.created {
@@ -121,8 +122,14 @@ impl Gaps {
         Ok(false)
     }
 
-    fn reaches_into(&self, step: &Step) -> bool {
-        self.scope != RetryScope::Failures && !is_backfill(step)
+    fn reaches_into(&self, change: &Change<'_>, step: &Step) -> bool {
+        match self.scope {
+            RetryScope::Failures => false,
+            RetryScope::ToleratedFailures => {
+                !is_backfill(step) || Rule::RetriesReachBackfilledTimes.applies_at(change.feature_level())
+            }
+            RetryScope::Edit => !is_backfill(step),
+        }
     }
 }
 
@@ -136,7 +143,7 @@ pub(super) fn has_grown_group(old: &Workflow, new: &Workflow) -> bool {
     })
 }
 
-/// A successful time of a backfill is recorded as done, so it stays closed.
+/// A successful time of a backfill is recorded as done, so an edit does not reopen it.
 fn is_backfill(step: &Step) -> bool {
     matches!(step.fan_out.children, Children::PlannedTimes(_))
 }
