@@ -186,6 +186,10 @@ pub enum Rule {
     TrackersRecordTheirArrival,
     /// The retry of a successful backfill runs the tolerated failures inside its times.
     RetriesReachBackfilledTimes,
+    /// Retention keeps a run whose edit waits for a choice.
+    OpenEditsAreKept,
+    /// An update of the steps of a running one-shot workflow becomes a retry, like the edit of a job file.
+    UpdatedStepsAreRetried,
     /// A kept run of a scheduled workflow keeps the logs of all its children while there is room.
     KeptRunsHaveAllChildren,
 }

@@ -1,4 +1,5 @@
-//! Continues a one-shot workflow whose steps a job file has edited, either after its run or as soon as that run ends.
+//! Continues a one-shot workflow whose steps a job file has edited, either after its run or as soon as that run ends. An
+//! update during the run counts as such an edit.
 //!
 //! The edit is first recorded on the run as pending, which makes the next retry run everything that has no success. That retry
 //! starts at once, unless it could repeat a success or a person must choose. The edit then stays open until the run is retried
@@ -15,6 +16,7 @@ use crate::lifecycle::{dead_queue, end, suspension};
 use crate::query::work::step_edits::{EditedRun, StepEffect};
 use crate::retention::expire;
 use crate::schema::command::{RequestKey, Retry, RetryTarget};
+use crate::schema::level::Rule;
 use crate::schema::reply::Reply;
 use crate::schema::row::{ActiveRun, FinalState, HistoryRow, JobRow};
 use crate::schema::workflow::{PendingEdit, StepChoices, StepState, WorkflowRow};
@@ -32,8 +34,11 @@ pub(crate) fn after_run(change: &mut Change<'_>, ended: EndedWithEdit) -> Result
         let job = JobRow { suspended: ended.suspended, ..JobRow::clone(&job) };
         end::start_applied_work(change, ended.job, &job)?;
     } else {
-        let reason = "a job file edited the steps during the run".to_owned();
-        continue_run(change, &edited, ended.suspended, reason)?;
+        let reason = match Rule::UpdatedStepsAreRetried.applies_at(change.feature_level()) {
+            true => "the steps were edited during the run",
+            false => "a job file edited the steps during the run",
+        };
+        continue_run(change, &edited, ended.suspended, reason.to_owned())?;
     }
     match ended.details {
         Some(details) if change.job(ended.job)?.is_some_and(|job| job.suspended.is_some()) => {

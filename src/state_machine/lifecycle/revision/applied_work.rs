@@ -15,7 +15,7 @@ use crate::schema::row::{ActiveRun, FinalState, Hold, JobRow, Row, StopReason};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
-/// A job whose run has just ended, and whose steps a job file edited during that run.
+/// A job whose run has just ended, and whose steps were edited during that run.
 #[derive(Clone, Debug)]
 pub(crate) struct EndedWithEdit {
     pub(crate) job: JobId,
@@ -61,7 +61,7 @@ pub(crate) fn is_pending(
     Ok(is_amended || member.extension.has_work(level, &job.spec) == Some(true))
 }
 
-/// Whether the job's set has edited only the steps since the ending run started. The run must still hold its revision.
+/// Whether an edit of the steps since the ending run started is to continue that run. The run must still hold its revision.
 pub(crate) fn has_edited_steps(
     change: &Change<'_>,
     (id, job): (JobId, &JobRow),
@@ -77,6 +77,11 @@ pub(crate) fn has_edited_steps(
         return Ok(false);
     }
     let done = change.spec_of(id, live.revision)?;
+    if Rule::UpdatedStepsAreRetried.applies_at(level) {
+        return Ok(
+            has_other_steps(level, &done, &job.spec) && !is_pending(change, (id, job), live, final_state)?
+        );
+    }
     let member = membership(change, (id, job), &done)?.filter(|member| member.revision > live.revision);
     let Some(member) = member else { return Ok(false) };
     // An update can amend or undo the edit, but starts no retry by itself.

@@ -6,7 +6,7 @@ use super::{YEAR_MS, real_time};
 use crate::fixture::Fixture;
 use crate::schema::command::{Dismiss, JobRef, RequestKey, RunRef};
 use crate::schema::job_set::ApplyOutcome;
-use crate::schema::level::{NEWEST, PLANS};
+use crate::schema::level::{NEWEST, PLANS, V0_1_3};
 use crate::schema::reply::{OperationReply, Push};
 use crate::schema::row::{FinalState, Row};
 use crate::schema::workflow::{PendingEdit, StepChoices};
@@ -237,6 +237,37 @@ fn a_step_that_succeeds_after_its_edit_waits_for_a_choice_beyond_retention() {
         assert_eq!(it.work_off(job, ""), expected);
         assert_eq!(it.open_edit(job), None);
         it.purge(job);
+    }
+}
+
+#[test]
+fn an_edit_waits_for_its_choice_beyond_dead_retention_until_another_job_has_the_task_id() {
+    for level in [NEWEST, V0_1_3] {
+        let (mut it, job) = half_done(level, 0);
+        it.apply_job(&in_groups(0, vec![edited(&step("pay", &[])), step("mail", &["pay"])]));
+        it.work_off(job, "");
+        it.advance_ms(YEAR_MS);
+        (0..3).for_each(|_| drop(it.run(Command::Expire)));
+        assert_eq!(it.open_edit(job).is_some(), level == NEWEST);
+        it.submit_new(&real_time());
+        it.purge(job);
+    }
+}
+
+#[test]
+fn a_step_that_an_update_adds_during_the_run_runs_afterwards() {
+    for (level, expected) in [(NEWEST, &["mail", "audit"][..]), (V0_1_3, &["mail"])] {
+        for is_in_file in [true, false] {
+            let (mut it, spec) = (Fixture::with_tracker_at(level), in_groups(0, payout()));
+            let job = if is_in_file { it.create(&spec) } else { it.submit_new(&spec) };
+            it.wait(1);
+            it.succeed();
+            let mut patch = JobPatch::default();
+            patch.extension.workflow = Some(Some(workflow(audited_payout())));
+            it.update(job, patch);
+            assert_eq!(it.work_off(job, ""), expected);
+            assert_eq!(it.open_edit(job), None);
+        }
     }
 }
 

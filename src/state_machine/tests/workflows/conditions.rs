@@ -87,10 +87,12 @@ fn retry_keeps_a_skip_until_its_param_changes() {
         vec![first, step("b", &["a"]), step("c", &["b"])]
     };
     for (env, expected) in [("test", &["c"][..]), ("prod", &["a", "c"])] {
-        let mut it = Fixture::with_tracker();
+        // At this level, an update during the run starts no retry of its own.
+        let mut it = Fixture::with_tracker_at(crate::schema::level::V0_1_3);
         let root = it.submit(job(steps("staging")));
         it.replace_steps(root.job, workflow(steps(env)));
         it.finish_failing(root, "c");
+        it.raise_level(crate::schema::level::NEWEST);
         let retry = it.retry(root, StepChoices::default());
         assert_eq!(steps_of(&it.finish(retry)), expected);
     }

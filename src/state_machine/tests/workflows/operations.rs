@@ -251,7 +251,8 @@ fn a_kept_step_is_not_resumed_with_the_children_of_another_revision() {
         load.fan_out.tolerate = 1;
         vec![step("list", &[]), load, step("mail", &["load"])]
     };
-    for level in [NEWEST, HISTORY_BYTES] {
+    // At these levels, an update during the run leaves no pending edit.
+    for level in [crate::schema::level::V0_1_3, HISTORY_BYTES] {
         let mut it = Fixture::with_tracker_at(level);
         let root = it.submit(job(steps(Children::Shards(3))));
         let list = it.start("list");
