@@ -138,8 +138,8 @@ fn is_offset(zone: &str) -> bool {
     !zone.contains('/') && zone.contains(['+', '-']) && zone.contains(|c: char| matches!(c, '1'..='9'))
 }
 
-/// A run of a frequent line expires a second before the next one is due, so that missed runs never start together. A line with
-/// any longer interval keeps the whole deadline, because no other run soon replaces a skipped one.
+/// A run of a frequent line expires a second before the next one is due. A line with any longer interval keeps the whole
+/// deadline, because no other run may soon replace a skipped one. The cluster skips its waiting run once another is due.
 fn default_start_deadline(expression: &str) -> Millis {
     let intervals = hourly_intervals(expression).unwrap_or_default();
     let seconds = match intervals.iter().min() {

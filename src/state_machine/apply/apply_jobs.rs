@@ -216,7 +216,12 @@ fn create_job(
     let spec = &plan.desired;
     let previous = change.task_key(&spec.node_group, &spec.task_id)?;
     let id = match definition.extension.suspended || plan.suspends == Some(true) {
-        true => submit::create_suspended(change, spec, Requester::of(&command.request, &reason(command)))?,
+        true => {
+            // A declared suspension has no end.
+            let pruned = plan.member.as_ref().filter(|_| !definition.extension.suspended);
+            let until = pruned.and_then(|member| member.extension.suspended_until);
+            submit::create_suspended(change, spec, until, Requester::of(&command.request, &reason(command)))?
+        }
         false => crate::lifecycle::start::create_job(change, spec)?,
     };
     if let Some(previous) = previous {

@@ -4,7 +4,7 @@
 use raftsman_domain::{JobId, Scope};
 
 use super::prune_jobs;
-use crate::lifecycle::occurrences;
+use crate::lifecycle::{occurrences, suspension};
 use crate::query::job_set::{definition_hash, work_hash};
 use crate::query::schedule_set::Declared;
 use crate::schema::command::RequestKey;
@@ -33,6 +33,7 @@ fn change_member(
     if current.job != *seen || !current.owner.as_ref().map_or(is_joining, |owner| owner.set == *set) {
         return Ok(false);
     }
+    let suspended_until = suspension::end_to_remember(change, seen.job)?;
     let declared_by = match &command.change {
         MembershipChange::Join { prune_after } => {
             Some(Declarer { set: set.clone(), prune_after: *prune_after })
@@ -57,6 +58,7 @@ fn change_member(
         final_position: None,
         normal_work: None,
         pruned_while_suspended: declared_by.is_none() && job.suspended.is_some(),
+        suspended_until: if declared_by.is_none() { suspended_until } else { None },
         declared_by,
     };
     let definition = Some(definition_hash(&job.spec));

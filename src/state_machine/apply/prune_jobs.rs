@@ -7,7 +7,7 @@ use super::cancel;
 use super::common::idempotency;
 use crate::lifecycle::stop::cancel_run;
 use crate::lifecycle::workflow::halt;
-use crate::lifecycle::{end, occurrences, revision_history};
+use crate::lifecycle::{end, occurrences, revision_history, suspension};
 use crate::query::job_set::applied_job;
 use crate::query::job_set::held_runs::{is_held_at_gate, is_held_workflow};
 use crate::schema::job_set::{PruneJobs, SetMemberRow};
@@ -44,6 +44,7 @@ fn prune(
         member.extension.pruned_while_suspended = change.feature_level() >= COMPOSITION
             && job.row.suspended.is_some()
             && !member.extension.declared_suspended;
+        member.extension.suspended_until = suspension::end_to_remember(change, job.id)?;
         let is_stopped = end_schedule(change, command, &member)?;
         if job.row.suspended.is_some() && !job.row.is_held() {
             stop_held_runs(change, job.id, &member)?;

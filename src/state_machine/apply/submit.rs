@@ -17,6 +17,7 @@ use crate::query::work::has_same_times;
 use crate::query::work_changes::keeps_started_runs;
 use crate::schema::command::{RequestKey, Submit};
 use crate::schema::effect::Effect;
+use crate::schema::job_set::SetMemberRow;
 use crate::schema::key::Key;
 use crate::schema::level::{COMPOSITION, EXTENSIONS, GATES, Rule, SCHEDULE_SETS};
 use crate::schema::position::SchedulePosition;
@@ -157,10 +158,11 @@ fn accept(
     let inherits =
         spec.is_periodic() && Rule::SubmitsInheritSuccessfulTimes.applies_at(change.feature_level());
     let previous = if inherits { change.task_key(&spec.node_group, &spec.task_id)? } else { None };
-    let id = if spec.on_conflict == OnConflict::Replace && restores_suspended_schedule(change, spec)? {
+    let id = if let Some(member) = suspended_predecessor(change, spec)? {
         create_suspended(
             change,
             spec,
+            member.extension.suspended_until,
             Requester::of(&RequestKey::None, "it was suspended when it was pruned"),
         )?
     } else {
@@ -179,27 +181,37 @@ fn accept(
     Ok(SubmitReply::Accepted(id))
 }
 
-/// Whether the last job with this task key was pruned while it was suspended. Rolling a deploy back must not resume it.
-fn restores_suspended_schedule(change: &Change<'_>, spec: &JobSpec) -> Result<bool, BaseError> {
-    if !spec.is_periodic() || change.feature_level() < SCHEDULE_SETS {
-        return Ok(false);
+/// Returns the membership of the last job with this task key, if it was pruned during a suspension that still holds. Rolling a
+/// deploy back must not resume it.
+fn suspended_predecessor(
+    change: &Change<'_>,
+    spec: &JobSpec,
+) -> Result<Option<Box<SetMemberRow>>, BaseError> {
+    if spec.on_conflict != OnConflict::Replace
+        || !spec.is_periodic()
+        || change.feature_level() < SCHEDULE_SETS
+    {
+        return Ok(None);
     }
     let (group, task) = (&spec.node_group, &spec.task_id);
-    let Some(member) = change.set_member(group, task)? else { return Ok(false) };
-    Ok(member.extension.pruned_while_suspended && change.task_key(group, task)? == Some(member.job))
+    let Some(member) = change.set_member(group, task)? else { return Ok(None) };
+    let is_suspended =
+        member.extension.returns_suspended(change.now()) && change.task_key(group, task)? == Some(member.job);
+    Ok(is_suspended.then_some(member))
 }
 
 /// Creates a job that is suspended from the start, so that not even its first occurrence becomes due.
 pub(super) fn create_suspended(
     change: &mut Change<'_>,
     spec: &Arc<JobSpec>,
+    until: Option<raftsman_domain::Timestamp>,
     requester: Requester,
 ) -> Result<JobId, BaseError> {
     let (id, now) = (JobId(change.new_id()), change.now());
     change.put_new_job(id, JobRow { suspended: Some(now), ..start::first_revision(now, Arc::clone(spec)) });
     change.put_task_key(spec, id)?;
     change.count(&spec.node_group, |group| group.submitted += 1)?;
-    let details = Hold::new(now, change.caller(), &requester.reason, None);
+    let details = Hold::new(now, change.caller(), &requester.reason, until);
     crate::lifecycle::suspension::record_details(change, id, details)?;
     change.log_job(id, LoggedOperation::Suspended, requester)?;
     start::start_schedule(

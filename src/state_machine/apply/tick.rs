@@ -68,6 +68,7 @@ fn process_due(change: &mut Change<'_>, due: Vec<Waiter>, mut budget: usize) -> 
     change.prefetch_runs(runs)?;
     let occurrences = due.iter().filter(|waiter| matches!(waiter, Waiter::Occurrence(_)));
     change.prefetch_schedules(occurrences.map(|waiter| waiter.job()))?;
+    let mut settled = Vec::new();
     for waiter in due {
         if budget == 0 {
             break;
@@ -77,9 +78,15 @@ fn process_due(change: &mut Change<'_>, due: Vec<Waiter>, mut budget: usize) -> 
                 process_due_run(change, run)?;
                 budget -= 1;
             }
-            Waiter::Occurrence(job) => budget -= occurrences::settle(change, job, budget)?.min(budget),
+            Waiter::Occurrence(job) => {
+                let steps = occurrences::settle(change, job, budget)?;
+                budget -= steps.min(budget);
+                settled.extend((steps > 0).then_some(job));
+            }
         }
     }
+    settled.sort_unstable();
+    settled.into_iter().try_for_each(|job| occurrences::skip_outdated_runs(change, job))?;
     Ok(Reply::Done)
 }
 

@@ -17,9 +17,11 @@ use super::{end, fixed_delay, start};
 use crate::query::work::counting::Counting;
 use crate::schema::command::SkippedRange;
 use crate::schema::effect::Effect;
-use crate::schema::level::COMPOSITION;
+use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::limits::ACTIVE_RUNS_MAX;
-use crate::schema::row::{ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason};
+use crate::schema::row::{
+    ActiveRun, ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason,
+};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -38,6 +40,30 @@ pub(crate) fn settle(change: &mut Change<'_>, id: JobId, budget: usize) -> Resul
     }
     end::store_or_end_recurrence(change, id, settler.row)?;
     Ok(steps)
+}
+
+/// Skips the occurrences that still wait to start although a later one has a run, so that they do not all start together after
+/// an outage. Only a job that accepts skipped occurrences, and whose runs make up for the earlier ones, loses no work by that.
+pub(crate) fn skip_outdated_runs(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+    let yields = |spec: &JobSpec| {
+        spec.closes_failures_on_success()
+            && spec.misfire == MisfirePolicy::Skip
+            && spec.start_deadline.is_some()
+    };
+    if !Rule::WaitingOccurrencesYield.applies_at(change.feature_level())
+        || !change.job(id)?.is_some_and(|job| yields(&job.spec))
+    {
+        return Ok(());
+    }
+    let mut scheduled = change.active_runs(id)?;
+    scheduled.retain(|(_, live)| !live.manual);
+    scheduled.pop();
+    for (run, live) in scheduled {
+        if matches!(live.state, ActiveState::Ready { .. }) && live.executions == 0 {
+            end::skip_after_deadline(change, run, ActiveRun::clone(&live))?;
+        }
+    }
+    Ok(())
 }
 
 /// Settles all due occurrences before the caller stops the recurrence. No further plan will arrive, so the

@@ -1,7 +1,7 @@
 //! Suspends the runs of a suspended job, and restores them when the job is resumed. It also keeps the details of a
 //! suspension, which exist only as long as the suspension that they describe.
 
-use raftsman_domain::{JobId, RunId};
+use raftsman_domain::{JobId, RunId, Timestamp};
 
 use crate::lifecycle::checkpoints::deadlines;
 use crate::lifecycle::end::{self, RunEnd};
@@ -26,6 +26,14 @@ pub(crate) fn record_details(change: &mut Change<'_>, job: JobId, details: Hold)
         return Ok(());
     }
     change.put_pause(Key::Suspension(job), details)
+}
+
+/// Returns the end of a job's suspension, for the membership that outlives the job when it is pruned.
+pub(crate) fn end_to_remember(change: &Change<'_>, job: JobId) -> Result<Option<Timestamp>, BaseError> {
+    if !Rule::PrunedSuspensionsKeepTheirEnd.applies_at(change.feature_level()) {
+        return Ok(None);
+    }
+    Ok(change.suspension(job)?.and_then(|details| details.until()))
 }
 
 /// Deletes the details, and so the timer, of a suspension that has ended or has become the hold of a restore.

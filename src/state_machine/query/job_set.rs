@@ -411,6 +411,8 @@ struct Situation {
     is_declared_suspended: bool,
     /// Whether the stored job has a suspension with an end, which a declared suspension removes.
     suspension_ends: bool,
+    /// Whether the member was pruned during a suspension that still holds.
+    returns_suspended: bool,
     /// Whether the stored job has ended with a run that is in the dead queue, or with an edit that needs a choice.
     awaits_retry: bool,
     /// The old task id, if the member and the stored job were found under it.
@@ -511,7 +513,7 @@ impl Situation {
         };
         let is_suspended_by_hand = match stored.as_ref().filter(|job| job.is_active()) {
             Some(job) => job.row.suspended.is_some() && !before.declared_suspended && !suspension_ends,
-            None => before.pruned_while_suspended,
+            None => before.pruned_while_suspended && before.suspended_until.is_none(),
         };
         let count = used_count::count_of(&created)
             .filter(|_| Rule::RaisedCountContinues.applies_at(rows.meta().feature_level));
@@ -525,6 +527,7 @@ impl Situation {
                 .filter(|normal| Some(*normal) != written_work),
             declared_suspended: definition.extension.suspended && !is_suspended_by_hand,
             pruned_while_suspended: false,
+            suspended_until: None,
             declared_by: None,
             final_position: before.final_position,
         };
@@ -571,6 +574,7 @@ impl Situation {
             is_expired,
             is_declared_suspended: definition.extension.suspended,
             suspension_ends,
+            returns_suspended: before.returns_suspended(rows.meta().now),
             awaits_retry,
             renamed_from,
             rename_problem,
@@ -582,7 +586,7 @@ impl Situation {
         let before = self.member.as_ref().map(|member| member.extension.clone()).unwrap_or_default();
         let is_declared = self.recorded.declared_suspended;
         match outcome {
-            ApplyOutcome::Created => (is_declared || before.pruned_while_suspended).then_some(true),
+            ApplyOutcome::Created => (is_declared || self.returns_suspended).then_some(true),
             ApplyOutcome::Updated | ApplyOutcome::Unchanged => {
                 let job = self.stored.as_ref()?;
                 if job.row.suspended.is_none() || self.suspension_ends {

@@ -8,9 +8,15 @@ use raftsman_domain::{JobId, RunId};
 
 use super::lookup::{RunState, RunView};
 use crate::schema::key::Key;
-use crate::schema::row::{ActiveRun, ActiveState, FinalState, JobRow, PeriodicRow, Row};
+use crate::schema::level::Rule;
+use crate::schema::row::{
+    ActiveRun, ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Row, SkipReason,
+};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
+
+/// The rows that the search for a schedule's last run reads. A long run leaves one skipped range for each hour.
+pub(crate) const SKIPPED_ROWS_MAX: usize = 256;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum JobState {
@@ -89,6 +95,16 @@ impl Rows<'_> {
             }
             last.retain(|(position, _)| runs[*position].is_none());
         }
+        for (run, _) in runs.iter_mut().zip(periodic).filter(|(_, periodic)| periodic.is_none()) {
+            if let Some(RunView { id, state: RunState::Ended(row), .. }) = run
+                && let Some((earlier, row)) =
+                    run_before_skips(self.meta().feature_level, (*id, row.final_state), |run| {
+                        self.finished_run(run)
+                    })?
+            {
+                *run = RunView::of((Key::History(earlier), Row::History(row)));
+            }
+        }
         Ok(runs)
     }
 
@@ -105,6 +121,31 @@ impl Rows<'_> {
         let rows = self.scan(Bound::Included(&from), &to).take(limit);
         rows.filter_map(|row| row.map(RunView::of).transpose()).collect()
     }
+}
+
+/// Returns the run that stands for an ended schedule, if its `last` row only records occurrences that were skipped on purpose. A
+/// dropped occurrence is missing work, so no earlier success hides it.
+pub(crate) fn run_before_skips(
+    level: u32,
+    (last, final_state): (RunId, FinalState),
+    read: impl Fn(RunId) -> Result<Option<Arc<HistoryRow>>, BaseError>,
+) -> Result<Option<(RunId, Arc<HistoryRow>)>, BaseError> {
+    if !is_deliberate_skip(final_state) || !Rule::EndedSchedulesShowTheirLastRun.applies_at(level) {
+        return Ok(None);
+    }
+    for run in (0..last.number).rev().take(SKIPPED_ROWS_MAX).map(|number| RunId { number, ..last }) {
+        if let Some(row) = read(run)?.filter(|row| !is_deliberate_skip(row.final_state)) {
+            return Ok(Some((run, row)));
+        }
+    }
+    Ok(None)
+}
+
+fn is_deliberate_skip(final_state: FinalState) -> bool {
+    matches!(
+        final_state,
+        FinalState::Skipped { reason: SkipReason::PreviousStillActive | SkipReason::Suspended, .. }
+    )
 }
 
 impl JobView {

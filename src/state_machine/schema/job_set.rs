@@ -145,6 +145,15 @@ extension! {
         [tag 90, level 18] final_position: Option<super::position::FinalPosition> = None,
         /// The hash of the same work with normalised values, if it differs from `work`.
         [tag 85, level 18] normal_work: Option<u64> = None,
+        /// The end of the suspension during which the job was pruned.
+        [tag 230, level 20] suspended_until: Option<raftsman_domain::Timestamp> = None,
+    }
+}
+
+impl MemberExtension {
+    /// Whether the suspension during which the job was pruned still holds.
+    pub(crate) fn returns_suspended(&self, now: raftsman_domain::Timestamp) -> bool {
+        self.pruned_while_suspended && self.suspended_until.is_none_or(|until| until > now)
     }
 }
 

@@ -184,8 +184,14 @@ pub enum Rule {
     BadJobsDoNotBlockKeys,
     /// The row of a TaskTracker keeps the time at which its identity first came online.
     TrackersRecordTheirArrival,
+    /// An ended schedule has the state of its last run, although overlap or a suspension has skipped later occurrences.
+    EndedSchedulesShowTheirLastRun,
+    /// The start deadline of a waiting occurrence ends when the next one is due, if that one makes up for it.
+    WaitingOccurrencesYield,
     /// The retry of a successful backfill runs the tolerated failures inside its times.
     RetriesReachBackfilledTimes,
+    /// A schedule that returns after it was pruned is suspended only until the end of its suspension.
+    PrunedSuspensionsKeepTheirEnd,
     /// Retention keeps a run whose edit waits for a choice.
     OpenEditsAreKept,
     /// An update of the steps of a running one-shot workflow becomes a retry, like the edit of a job file.

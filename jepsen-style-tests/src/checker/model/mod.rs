@@ -457,15 +457,20 @@ fn final_state_name(final_state: FinalState) -> &'static str {
 }
 
 impl Job {
-    /// Returns the final states that a finished job may show: that of its newest run, and that of the run
-    /// that finished last.
+    /// Returns the final states that a finished job may show: that of its newest run, that of the run
+    /// that finished last, and that of the newest run that was not skipped.
     fn allowed_final_states(&self) -> Vec<FinalState> {
         let last = self.runs.values().next_back().map(|run| run.state);
         let last = match last {
             Some(State::Ended(final_state)) => Some(final_state),
             _ => None,
         };
-        let mut final_states: Vec<FinalState> = last.into_iter().chain(self.last_ended).collect();
+        let unskipped = self.runs.values().rev().find_map(|run| match run.state {
+            State::Ended(final_state) if final_state != FinalState::Skipped => Some(final_state),
+            _ => None,
+        });
+        let mut final_states: Vec<FinalState> =
+            last.into_iter().chain(self.last_ended).chain(unskipped).collect();
         if final_states.is_empty() || self.cancelled {
             final_states.push(FinalState::Cancelled);
         }

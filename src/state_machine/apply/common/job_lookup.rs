@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, RunId};
 
+use crate::query::job_view::run_before_skips;
 use crate::query::resolution::Purpose;
 use crate::schema::command::{JobOperation, JobRef};
 use crate::schema::key::Key;
@@ -73,6 +74,14 @@ pub(in crate::apply) fn is_being_cancelled(change: &Change<'_>, id: JobId) -> Re
 pub(in crate::apply) fn last_final_state(change: &Change<'_>, job: JobId) -> Result<FinalState, BaseError> {
     let number = change.job(job)?.map_or(0, |row| row.next_number.saturating_sub(1));
     let last = first_final_state_from(change, RunId { job, number })?;
+    if let Some(final_state) = last
+        && let Some((_, row)) =
+            run_before_skips(change.feature_level(), (RunId { job, number }, final_state), |run| {
+                change.history_row(run)
+            })?
+    {
+        return Ok(row.final_state);
+    }
     // Runs are purged in the order in which they ended. If runs overlapped, an earlier run can therefore
     // outlast the last one.
     let remaining =

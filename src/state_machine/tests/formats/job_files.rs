@@ -118,3 +118,15 @@ fn work_has_its_released_hash() {
         work_hash(&workflow)
     ));
 }
+
+#[test]
+fn end_of_a_pruned_suspension_has_its_released_bytes() {
+    let extension =
+        MemberExtension { suspended_until: Some(Timestamp::from_millis(9)), ..MemberExtension::default() };
+    let member =
+        SetMemberRow { set: None, job: "4.0".parse().unwrap(), revision: 1, definition: None, extension };
+    let row = Row::SetMember(member.into());
+    assert_eq!(decode_row(encode_row(&row)).as_ref(), Ok(&row));
+    expect!["ff04000000e60109002901080000000000000000fc000040000100"]
+        .assert_eq(&format!("{:x}", encode_row(&row)));
+}

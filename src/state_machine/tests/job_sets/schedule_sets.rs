@@ -6,7 +6,7 @@ use super::{MINUTE_MS, cron, every_minute, priority, prune, real_time, set, subm
 use crate::fixture::Fixture;
 use crate::query::schedule_set::Declared;
 use crate::schema::job_set::ApplyOutcome;
-use crate::schema::level::{NEWEST, SCHEDULE_SETS};
+use crate::schema::level::{NEWEST, SCHEDULE_SETS, V0_1_3};
 use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};
 use crate::tests::helpers::{cancel, operation};
 use crate::{Command, Reply};
@@ -77,6 +77,31 @@ fn suspension_survives_pruning_and_a_rollback() {
     it.run(cancel(restored));
     let next = it.submit_new(&registered(every_minute()));
     assert_eq!(it.job(next).suspended, None);
+}
+
+#[test]
+fn pruned_suspension_keeps_its_end() {
+    for (level, returns_after) in [(NEWEST, 10), (NEWEST, 100), (V0_1_3, 10)] {
+        for is_in_file in [false, true] {
+            let mut it = Fixture::with_tracker_at(level);
+            let job = if is_in_file { it.create(&every_minute()) } else { it.submit_new(&every_minute()) };
+            it.suspend_for(job, 100);
+            if is_in_file {
+                it.prune();
+            } else {
+                assert!(it.changes("shop", JOIN, job) && it.changes("shop", PRUNE, job));
+            }
+            it.wait(returns_after);
+            let restored = if is_in_file {
+                it.create(&every_minute())
+            } else {
+                it.submit_new(&registered(every_minute()))
+            };
+            assert_eq!(it.job(restored).suspended.is_some(), returns_after < 100, "{level} {is_in_file}");
+            it.wait(100 - returns_after);
+            assert_eq!(it.job(restored).suspended.is_none(), level == NEWEST, "{level} {is_in_file}");
+        }
+    }
 }
 
 #[test]

@@ -1,17 +1,19 @@
 //! The settings of a schedule hold for its triggers, backfills and replacements. Level 19 shows the fault that each rule fixes.
 
-use raftsman_domain::{Action, JobId, JobSpec, Millis, OnConflict, RunId, Schedule, Timestamp};
+use raftsman_domain::{
+    Action, CloseFailures, JobId, JobSpec, Millis, MisfirePolicy, OnConflict, RunId, Schedule, Timestamp,
+};
 
 use super::backfills::parallel_backfill;
 use super::every_minute;
-use crate::Command;
 use crate::fixture::Fixture;
 use crate::schema::command::JobOperation;
 use crate::schema::key::Key;
 use crate::schema::level::{NEWEST, V0_1_3};
-use crate::schema::reply::Push;
+use crate::schema::reply::{OperationReply, Push};
 use crate::schema::row::FinalState;
 use crate::tests::helpers::{cancel, group, operation, plain_job};
+use crate::{Command, JobState, Reply};
 
 /// Returns a schedule whose first run has succeeded.
 fn schedule(level: u32, spec: JobSpec) -> (Fixture, JobId) {
@@ -217,5 +219,48 @@ fn open_failure_outlasts_the_retention_of_finished_runs() {
         let start = push.due + Millis::from_secs(1);
         assert_eq!(is_retained_at(start + limits.finished_kept), is_retained);
         assert!(!is_retained_at(start + limits.extension.dead_kept));
+    }
+}
+
+#[test]
+fn ended_schedule_shows_its_last_run_unless_a_later_occurrence_was_dropped() {
+    for (level, is_dropped) in [(V0_1_3, false), (NEWEST, false), (NEWEST, true)] {
+        let (mut it, mut spec) = (Fixture::with_tracker_at(level), every_minute("load"));
+        spec.extension.end = Some(it.now + Millis::from_secs(90));
+        spec.start_deadline = Some(Millis::from_secs(10));
+        let run = it.submit(spec);
+        let push = it.only_push();
+        it.wait(if is_dropped { 80 } else { 60 });
+        it.complete(&push, Action::ExecuteSuccess);
+        let last = it.final_state(RunId { number: 1, ..run });
+        assert!(matches!(last, FinalState::Skipped { .. }));
+        let shown = if level == NEWEST && !is_dropped { FinalState::Succeeded } else { last };
+        assert_eq!(it.machine.tables().job_view(run.job).unwrap().unwrap().state, JobState::Ended(shown));
+        let reply = it.run(Command::Suspend(operation(run.job)));
+        assert_eq!(reply, Reply::Operation(OperationReply::AlreadyFinished(run.job, shown)));
+    }
+}
+
+#[test]
+fn waiting_occurrence_yields_to_the_next_one_if_that_makes_up_for_it() {
+    for (level, close_failures, expected) in [
+        (V0_1_3, CloseFailures::OnSuccess, &[1, 2, 3, 4][..]),
+        (NEWEST, CloseFailures::Manually, &[1, 2, 3, 4]),
+        (NEWEST, CloseFailures::OnSuccess, &[1, 4]),
+    ] {
+        let mut spec = JobSpec {
+            rely_on_previous_cycle: false,
+            misfire: MisfirePolicy::Skip,
+            start_deadline: Some(Millis::from_secs(600)),
+            ..every_minute("poll")
+        };
+        spec.extension.close_failures = close_failures;
+        let mut it = Fixture::with_tracker_at(level);
+        let job = it.submit(spec).job;
+        let executing = it.only_push();
+        it.run(Command::Trigger(operation(job)));
+        (0..3).for_each(|_| it.wait(60));
+        assert!(it.active(executing.run).is_some());
+        assert_eq!(Vec::from_iter(it.dispatch().iter().map(|push| push.run.number)), expected);
     }
 }

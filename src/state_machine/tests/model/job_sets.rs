@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raftsman_domain::{
-    JobId, JobSet, JobSpec, Millis, NodeGroup, OnConflict, RepeatSchedule, RunId, Schedule, TaskId,
+    JobId, JobSet, JobSpec, Millis, NodeGroup, OnConflict, RepeatSchedule, RunId, Schedule, TaskId, Timestamp,
 };
 
 use super::positions::{FinalProgress, Progress};
@@ -31,7 +31,8 @@ pub(in crate::tests) struct Member {
     has_count: bool,
     /// The job's revision after it was last applied.
     revision: u32,
-    pub(super) pruned_while_suspended: bool,
+    /// The end of the suspension during which the job was pruned. [`Timestamp::MAX`] stands for none.
+    pub(super) suspended_until: Option<Timestamp>,
     pub(in crate::tests) declared_by: Option<Declarer>,
     pub(super) final_progress: Option<FinalProgress>,
 }
@@ -233,7 +234,7 @@ impl Model {
                 revision: self.jobs[&job].revision,
                 definition,
                 has_count: Rule::RaisedCountContinues.applies_at(self.level),
-                pruned_while_suspended: false,
+                suspended_until: None,
                 declared_by: None,
                 final_progress,
             },
@@ -368,7 +369,8 @@ impl Model {
     fn create(&mut self, spec: &JobSpec) -> JobId {
         let spec = Arc::new(spec.clone());
         let SubmitReply::Accepted(id) = self.submit(&spec) else { panic!("the task key must be free") };
-        if self.members.get(&key_of(&spec)).is_some_and(|member| member.pruned_while_suspended) {
+        if let Some(until) = self.remembered_suspension(&key_of(&spec)) {
+            self.pauses.jobs.extend((until < Timestamp::MAX).then_some((id, until)));
             // The line in the job log consumes an id.
             self.next_id();
             let job = self.jobs.get_mut(&id).expect("the job was just created");
@@ -376,6 +378,17 @@ impl Model {
             self.start(id);
         }
         id
+    }
+
+    /// Returns the end of the suspension with which a pruned job returns.
+    pub(super) fn remembered_suspension(&self, key: &TaskKey) -> Option<Timestamp> {
+        self.members.get(key)?.suspended_until.filter(|until| *until > self.now)
+    }
+
+    fn suspension_to_remember(&self, id: JobId) -> Option<Timestamp> {
+        let keeps_end = Rule::PrunedSuspensionsKeepTheirEnd.applies_at(self.level);
+        let until = if keeps_end { self.pauses.jobs.get(&id).copied() } else { None };
+        self.jobs[&id].suspended.then_some(until.unwrap_or(Timestamp::MAX))
     }
 
     /// Returns the specification without the fields that the random test varies and that do not decide what runs.
@@ -432,12 +445,15 @@ impl Model {
             let Some(member) = member else { continue };
             self.coverage("pruned");
             self.members.remove(key);
-            let pruned_while_suspended =
-                self.level >= COMPOSITION && job.is_some_and(|id| self.jobs[&id].suspended);
+            let suspended_until = if self.level >= COMPOSITION {
+                job.and_then(|id| self.suspension_to_remember(id))
+            } else {
+                None
+            };
             if let Some(id) = job
                 && (self.end_schedule(id) || self.jobs[&id].spec.is_periodic())
             {
-                self.members.insert(key.clone(), Member { set: None, pruned_while_suspended, ..member });
+                self.members.insert(key.clone(), Member { set: None, suspended_until, ..member });
             }
         }
         Reply::Pruned(results)
@@ -465,7 +481,7 @@ impl Model {
         }
         let owner = member.and_then(|it| it.declared_by.clone());
         let is_owner = owner.as_ref().is_some_and(|it| it.set == command.set);
-        let (definition, suspended) = (Some(self.essence(&job.spec)), job.suspended);
+        let (definition, suspended) = (Some(self.essence(&job.spec)), self.suspension_to_remember(id));
         let (case, declared_by) = match command.change.clone() {
             MembershipChange::Join { prune_after } if is_owner || owner.is_none() => {
                 ("schedule joined", Some(Declarer { set: command.set.clone(), prune_after }))
@@ -484,7 +500,7 @@ impl Model {
             return false;
         }
         self.coverage(case);
-        let pruned_while_suspended = suspended && declared_by.is_none();
+        let suspended_until = if declared_by.is_none() { suspended } else { None };
         self.members.insert(
             key,
             Member {
@@ -493,7 +509,7 @@ impl Model {
                 revision: seen.revision,
                 definition,
                 has_count: false,
-                pruned_while_suspended,
+                suspended_until,
                 declared_by,
                 final_progress: None,
             },

@@ -24,17 +24,20 @@ impl Model {
                 let job = JobId(self.next_id());
                 self.groups.insert(spec.node_group.clone());
                 self.counts(&spec.node_group).received += 1;
+                let until = self.remembered_suspension(&key);
                 let suspended = self.level >= SCHEDULE_SETS
                     && spec.is_periodic()
                     && spec.on_conflict == OnConflict::Replace
                     && self
                         .members
                         .get(&key)
-                        .is_some_and(|it| it.pruned_while_suspended && self.keys.get(&key) == Some(&it.job));
+                        .is_some_and(|it| until.is_some() && self.keys.get(&key) == Some(&it.job));
                 if suspended {
                     // The line in the job log consumes an id.
                     self.next_id();
                     self.coverage("restored suspended");
+                    let end = until.filter(|until| *until < raftsman_domain::Timestamp::MAX);
+                    self.pauses.jobs.extend(end.map(|until| (job, until)));
                 }
                 self.keys.insert(key, job);
                 let new = Job {
@@ -337,7 +340,7 @@ impl Model {
         let Some(id) = self.find_job(job) else { return CancelReply::NotFound };
         self.settle_all_due(id);
         if !self.jobs[&id].active {
-            return CancelReply::AlreadyFinished(id, self.jobs[&id].last_final_state());
+            return CancelReply::AlreadyFinished(id, self.jobs[&id].last_final_state(self.level));
         }
         // The line in the job log consumes an id.
         self.next_id();

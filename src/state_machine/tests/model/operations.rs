@@ -31,7 +31,7 @@ impl Model {
         if !job.active {
             return Some(Reply::Operation(OperationReply::AlreadyFinished(
                 id,
-                self.jobs[&id].last_final_state(),
+                self.jobs[&id].last_final_state(self.level),
             )));
         }
         let cancelled = match &job.recurrence {

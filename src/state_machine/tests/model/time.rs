@@ -14,14 +14,35 @@ impl Model {
     pub(super) fn tick(&mut self) {
         self.skip_overdue_runs();
         self.process_due_runs_with_handlers();
+        let mut settled = BTreeSet::new();
         for id in self.jobs.keys().copied().collect::<Vec<_>>() {
             for number in self.jobs[&id].active_run_numbers() {
                 self.process_due_run(RunId { job: id, number });
             }
-            while self.settle_next(id) {}
+            while self.settle_next(id) {
+                settled.insert(id);
+            }
             self.end_job_if_done(id);
         }
+        settled.into_iter().for_each(|id| self.skip_outdated_runs(id));
         self.lift_ended_pauses();
+    }
+
+    fn skip_outdated_runs(&mut self, id: JobId) {
+        let job = &self.jobs[&id];
+        if !crate::schema::level::Rule::WaitingOccurrencesYield.applies_at(self.level)
+            || !job.spec.closes_failures_on_success()
+            || job.spec.misfire != MisfirePolicy::Skip
+            || job.spec.start_deadline.is_none()
+        {
+            return;
+        }
+        let earlier = job.runs.iter().rev().filter(|(_, run)| run.is_active() && !run.manual).skip(1);
+        let waiting = earlier.filter(|(_, run)| run.state == State::Ready && run.executions == 0);
+        for (number, last) in BTreeSet::from_iter(waiting.map(|(number, run)| (*number, run.due))) {
+            let skipped = FinalState::Skipped { reason: SkipReason::DeadlinePassed, last, count: 1 };
+            self.end(RunId { job: id, number }, skipped);
+        }
     }
 
     /// A missed deadline creates a job, whose id depends on the order in which the runs become due.

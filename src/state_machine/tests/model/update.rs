@@ -77,7 +77,7 @@ impl Model {
 
     fn already_finished(&mut self, id: JobId) -> UpdateReply {
         self.coverage("update of an ended job");
-        UpdateReply::AlreadyFinished(id, self.jobs[&id].last_final_state())
+        UpdateReply::AlreadyFinished(id, self.jobs[&id].last_final_state(self.level))
     }
 
     pub(super) fn revise(&mut self, id: JobId, new: Arc<JobSpec>) {
@@ -170,8 +170,19 @@ impl Model {
 
 impl Job {
     /// Returns the final state of the job's last retained run.
-    pub(super) fn last_final_state(&self) -> FinalState {
-        let last = self.runs.get(&self.next_number.saturating_sub(1)).or(self.runs.values().next());
+    pub(super) fn last_final_state(&self, level: u32) -> FinalState {
+        let is_passed_over = |run: &super::Run| {
+            matches!(run.state, State::Ended(FinalState::Skipped { reason, .. }, _)
+                if matches!(reason, SkipReason::PreviousStillActive | SkipReason::Suspended))
+        };
+        let number = self.next_number.saturating_sub(1);
+        let mut last = self.runs.get(&number);
+        if Rule::EndedSchedulesShowTheirLastRun.applies_at(level) && last.is_some_and(is_passed_over) {
+            let earlier = (0..number).rev().take(crate::query::job_view::SKIPPED_ROWS_MAX);
+            last =
+                earlier.filter_map(|number| self.runs.get(&number)).find(|run| !is_passed_over(run)).or(last);
+        }
+        let last = last.or(self.runs.values().next());
         last.map_or(FinalState::Cancelled, |run| match run.state {
             State::Ended(final_state, _) => final_state,
             State::Waiting(_) | State::Ready | State::Suspended(_) | State::Executing(..) => {
