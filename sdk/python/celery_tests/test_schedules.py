@@ -12,6 +12,7 @@ from celery.schedules import crontab, schedule
 from python_kit import wait_until
 from raftsman import TaskTracker
 from raftsman.celery._beat._entries import NotExpressible, definition
+from raftsman.celery._broker import _purge
 from raftsman.celery._cluster import cluster_at
 from shop import add, early
 
@@ -79,6 +80,30 @@ def test_a_purge_ends_the_backlog_of_a_schedule(site):
     assert queued <= ended and purged == len(ended)
     wait_until(lambda: runs()[-1]["state"] == "READY", "the schedule continues")
     assert "NOT_SUSPENDED" not in site.cluster.command("job", "resume", site.job("paused")["job_id"], "-o", "json")
+
+
+@pytest.mark.quick
+def test_a_schedule_continues_after_a_purge_that_is_killed(site, monkeypatch):
+    site.configure(TICK.replace("1}", "3600}"))
+    site.celery("raftsman", "sync")
+    site.operate("trigger", "tick")
+    killed = []
+    monkeypatch.setattr(_purge, "_resume", lambda _, job_id: killed.append(job_id))
+    monkeypatch.setattr(_purge, "_SUSPENSION_MAX", "1s")
+    site.app.control.purge()
+    assert killed
+    site.wait_for_state("tick", "WAITING")
+
+
+@pytest.mark.quick
+def test_a_purge_keeps_the_end_of_an_earlier_suspension(site):
+    site.configure(TICK.replace("1}", "3600}"))
+    site.celery("raftsman", "sync")
+    site.cluster.command("job", "suspend", site.job("tick")["job_id"], "--for", "1h")
+    site.operate("trigger", "tick")
+    suspension = site.job("tick")["suspension"]
+    site.app.control.purge()
+    assert site.job("tick").get("suspension") == suspension
 
 
 def test_a_purge_ends_a_requeued_occurrence(site):

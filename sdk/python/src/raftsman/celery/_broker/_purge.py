@@ -20,6 +20,8 @@ from ._body_cleanup import delete_unneeded
 logger = logging.getLogger("raftsman")
 
 _REASON = "celery purge"
+#: The cluster ends a suspension after this time, in case the purge is killed before it resumes the schedule.
+_SUSPENSION_MAX = "30s"
 
 
 def purge(app: Celery, cluster: Cluster, queue: str) -> int:
@@ -77,7 +79,8 @@ def _suspension(cluster: Cluster, job_id: str) -> Iterator[None]:
     """A schedule that was already suspended stays so."""
     outcome = None
     try:
-        outcome = cluster.call(post("jobs", job_id, "suspend", body={"reason": _REASON}))["outcome"]
+        body = {"reason": _REASON, "end": {"after": _SUSPENSION_MAX}}
+        outcome = cluster.call(post("jobs", job_id, "suspend", body=body))["outcome"]
         yield
     except Rejected:
         outcome = outcome or "REJECTED"
@@ -91,8 +94,8 @@ def _resume(cluster: Cluster, job_id: str) -> None:
     try:
         cluster.call(post("jobs", job_id, "resume", body={"reason": _REASON}))
     except RaftsmanError as error:
-        fix = f"run `raftsman job resume {job_id}`"
-        raise OperationalError(f"the purge may have left schedule {job_id} suspended; {fix}: {describe(error)}") from error
+        problem = f"the purge could not resume schedule {job_id}, which may stay suspended for {_SUSPENSION_MAX}"
+        raise OperationalError(f"{problem}: {describe(error)}") from error
 
 
 def _select(cluster: Cluster, **filters: Any) -> dict[str, Any]:
