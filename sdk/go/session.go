@@ -455,7 +455,7 @@ func (s *session) settle(job *runningJob, end verdict) bool {
 	s.mutex.Unlock()
 	job.log.close()
 	if s.store != nil && end.returnReason == "" && s.ctx.Err() == nil {
-		if err := s.store.save(storedResult{end.result, job.log.pendingLines()}); err != nil {
+		if err := s.store.save(storedResult{end.result, job.log.pendingLines()}, s.logger); err != nil {
 			job.appLogger().Error("cannot save the result to disk", "error", err)
 		}
 	}

@@ -4,7 +4,7 @@
 # `check.sh --quick` runs the QUICK_TESTS.
 set -euo pipefail
 cd "$(dirname "$0")"
-QUICK_TESTS=(admin arguments batching checkpoints client endings error-origin failures fake-timers package replay run-job stops values)
+QUICK_TESTS=(admin arguments batching checkpoints client endings error-origin fail-store failures fake-timers package replay run-job stops values)
 if [ "${1:-}" = --quick ]; then set -- "${QUICK_TESTS[@]}"; fi
 # shellcheck source=sdk/typescript/tools.sh
 . ./tools.sh

@@ -1,8 +1,11 @@
 """The lock and the files of the results directory."""
 
 import os
+import queue
 from contextlib import closing
 from pathlib import Path
+
+import pytest
 
 from raftsman._runtime._fail_store import FailStore, move_results
 
@@ -27,3 +30,23 @@ def test_files_of_the_application_are_left_alone(tmp_path: Path) -> None:
     with closing(FailStore(tmp_path / "mail")) as store:
         move_results(tmp_path, [store])
     assert {file.name: file.read_text() for file in tmp_path.glob("*.json")} == files
+
+
+def test_only_results_that_stay_unacknowledged_are_synced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    synced: queue.SimpleQueue[int] = queue.SimpleQueue()
+    monkeypatch.setattr(os, "fsync", lambda descriptor: synced.put(os.fstat(descriptor).st_ino))
+
+    def expect_sync(name: str) -> None:
+        assert [synced.get(timeout=10), synced.get(timeout=10)] == [(tmp_path / name).stat().st_ino, tmp_path.stat().st_ino]
+
+    with closing(FailStore(tmp_path)) as store:
+        store.identity("first")
+        expect_sync("identity")
+        store.save({"execution": "7"}, [])
+        expect_sync("7.json")
+        monkeypatch.setattr("raftsman._runtime._fail_store._SYNC_DELAY", 3600)
+        store.save({"execution": "8"}, [])
+        store.save({"execution": "9"}, [])
+        store.remove("8")
+    expect_sync("9.json")
+    assert synced.empty()

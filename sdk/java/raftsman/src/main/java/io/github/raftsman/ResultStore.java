@@ -10,15 +10,23 @@ import java.nio.channels.OverlappingFileLockException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
+import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
+import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Collections;
+import java.util.HashSet;
 import java.util.List;
+import java.util.Set;
+import java.util.concurrent.Future;
+import java.util.concurrent.ScheduledThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
 
 /**
- * Stores results on disk, one file each, until the cluster acknowledges them. The files are not synced, so they survive
- * a process crash but not a power failure.
+ * Stores results on disk, one file each, until the cluster acknowledges them. A result that is still stored after a
+ * short delay is synced, so that it also survives a power failure.
  *
  * <p>The TaskTracker's identity is stored with them, because the cluster accepts a result only from the TaskTracker
  * that executed the job.
@@ -26,11 +34,26 @@ import java.util.List;
 final class ResultStore implements Closeable {
     private static final Log LOG = Log.of(TaskTracker.class);
     private static final String SUFFIX = ".result.json";
+    /** Most results are acknowledged sooner, and every sync slows down other users of the disk. */
+    private static final long SYNC_DELAY_MS = 100;
+
+    /** Flushes a file or a directory to the disk. */
+    interface Disk {
+        void sync(Path path) throws IOException;
+    }
 
     private final Path directory;
     private final FileChannel lockFile;
+    private final Disk disk;
+    private final ScheduledThreadPoolExecutor timer =
+            new ScheduledThreadPoolExecutor(1, Threads.numbered("raftsman-sync"));
+    /** The files that the next sync covers. Its monitor also guards {@link #isSyncScheduled}. */
+    private final Set<Path> unsynced = new HashSet<>();
 
-    private ResultStore(Path directory, FileChannel lockFile) {
+    private boolean isSyncScheduled;
+
+    private ResultStore(Path directory, FileChannel lockFile, Disk disk) {
+        this.disk = disk;
         this.directory = directory;
         this.lockFile = lockFile;
     }
@@ -41,12 +64,16 @@ final class ResultStore implements Closeable {
      * @throws SettingException if the directory is unusable or locked by another TaskTracker
      */
     static ResultStore open(Path directory) {
+        return open(directory, ResultStore::force);
+    }
+
+    static ResultStore open(Path directory, Disk disk) {
         FileChannel file = null;
         try {
             restrict(PrivateFiles.createDirectory(directory));
             file = PrivateFiles.open(directory.resolve("lock"));
             if (tryLock(file)) {
-                return new ResultStore(directory, file);
+                return new ResultStore(directory, file, disk);
             }
             file.close();
         } catch (IOException e) {
@@ -85,6 +112,7 @@ final class ResultStore implements Closeable {
             }
             String identity = configured == null ? Ids.processIdentity() : configured;
             write(file, identity);
+            sync(Collections.singletonList(file));
             return identity;
         } catch (IOException e) {
             throw new SettingException("cannot store the identity in " + file + ": " + e, e);
@@ -132,10 +160,54 @@ final class ResultStore implements Closeable {
             write(file(completion), completion.toJson());
         } catch (IOException e) {
             LOG.warn("cannot store the result of execution " + completion.token + " in " + directory, e);
+            return;
+        }
+        synchronized (unsynced) {
+            unsynced.add(file(completion));
+            if (!isSyncScheduled && !timer.isShutdown()) {
+                Future<?> unused = timer.schedule(this::syncUnacknowledged, SYNC_DELAY_MS, TimeUnit.MILLISECONDS);
+                isSyncScheduled = true;
+            }
+        }
+    }
+
+    private void syncUnacknowledged() {
+        List<Path> files;
+        synchronized (unsynced) {
+            files = new ArrayList<>(unsynced);
+            unsynced.clear();
+            isSyncScheduled = false;
+        }
+        sync(files);
+    }
+
+    /** Flushes the files, and then their directory entries. Windows cannot sync a directory. */
+    private void sync(List<Path> files) {
+        try {
+            for (Path file : files) {
+                disk.sync(file);
+            }
+            if (!files.isEmpty() && File.separatorChar == '/') {
+                disk.sync(directory);
+            }
+        } catch (IOException e) {
+            LOG.warn("cannot sync the results in " + directory + ", so a power failure may lose them", e);
+        }
+    }
+
+    private static void force(Path path) throws IOException {
+        StandardOpenOption access = Files.isDirectory(path) ? StandardOpenOption.READ : StandardOpenOption.WRITE;
+        try (FileChannel file = FileChannel.open(path, access)) {
+            file.force(true);
+        } catch (NoSuchFileException e) {
+            // The result was acknowledged meanwhile.
         }
     }
 
     void remove(Completion completion) {
+        synchronized (unsynced) {
+            unsynced.remove(file(completion));
+        }
         try {
             Files.deleteIfExists(file(completion));
         } catch (IOException e) {
@@ -147,6 +219,11 @@ final class ResultStore implements Closeable {
 
     @Override
     public void close() {
+        synchronized (unsynced) {
+            timer.setExecuteExistingDelayedTasksAfterShutdownPolicy(false);
+            timer.shutdown();
+        }
+        syncUnacknowledged();
         try {
             lockFile.close();
         } catch (IOException e) {
