@@ -27,7 +27,8 @@ var ErrSignalTimeout = errors.New("timed out waiting for the signal")
 // items or call [Execution.Continue].
 //
 // After a stop request, Once starts no function unless ctx comes from [Cleanup]. A running function has most of the grace period before
-// its own context ends. If it has used that context by then, its result is not stored.
+// its own context ends. If it has used that context by then, its result is not stored. Meanwhile the job's context reports the stop,
+// but its Done channel stays open, so that the contexts which were derived from it do not interrupt the function either.
 func Once[T any](ctx context.Context, job *Execution, name string, function func(context.Context) (T, error)) (T, error) {
 	data, err := job.once(unwatched(ctx), name, func(ctx context.Context) (any, error) { return function(ctx) })
 	if err != nil {

@@ -77,9 +77,10 @@ func (e *Execution) once(ctx context.Context, name string, function func(context
 	if err := e.checkCanStartOnce(ctx); err != nil {
 		return nil, err
 	}
+	callerDone := ctx.Done()
 	ctx, release := e.shield(context.WithValue(ctx, onceKey{}, name))
 	defer release()
-	value, err := e.callOnceFunction(ctx, name, function)
+	value, err := e.callOnceFunction(ctx, callerDone, name, function)
 	if err != nil {
 		return nil, err
 	}

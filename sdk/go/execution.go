@@ -61,7 +61,9 @@ type Execution struct {
 	checkpoints checkpointState
 	failureHook sync.Once
 
-	grace time.Duration
+	grace        time.Duration
+	interruption interruption
+
 	// contextUses counts the job's uses of its context. hasSeenStop is set when a call of the SDK has reported the stop to it.
 	contextUses atomic.Uint64
 	hasSeenStop atomic.Bool

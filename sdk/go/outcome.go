@@ -105,7 +105,7 @@ func (t *TaskTracker) execute(job *Execution, handler Handler, limits limits) (e
 		for _, wrap := range slices.Backward(t.Middleware) {
 			handler = wrap(handler)
 		}
-		data, err = handler(watchedContext{job.ctx, &job.contextUses}, job)
+		data, err = handler(jobContext{watchedContext{job.ctx, &job.contextUses}, job}, job)
 		hasReturned = true
 		return err
 	})

@@ -5,7 +5,7 @@ package raftsman
 
 import (
 	"context"
-	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -53,9 +53,51 @@ func (c watchedContext) Value(key any) any {
 	return value
 }
 
+// jobContext reports a stop at once, but closes its channel only when no Once function runs or their shield has expired. Any of them
+// may use that channel, or a context that was derived from it earlier.
+type jobContext struct {
+	watchedContext
+	job *Execution
+}
+
+// interruption is the state of the channel of a jobContext.
+type interruption struct {
+	functions atomic.Int32 // The number of running Once functions that are not cleanup.
+	isSent    atomic.Bool
+
+	open, noteStop sync.Once
+	done           chan struct{}
+	stoppedAt      time.Time
+}
+
+func (c jobContext) Done() <-chan struct{} {
+	c.uses.Add(1)
+	state := &c.job.interruption
+	isShielded := func() bool { return state.functions.Load() > 0 }
+	send := func() {
+		if !state.isSent.Swap(true) {
+			close(state.done)
+		}
+	}
+	state.open.Do(func() {
+		state.done = make(chan struct{})
+		context.AfterFunc(c.job.ctx, func() {
+			pauseWhile(isShielded, c.job.shieldLeft())
+			send()
+		})
+	})
+	if c.job.isStopped() && !isShielded() {
+		send()
+	}
+	return state.done
+}
+
 // unwatched keeps the SDK's own use of a context from counting.
 func unwatched(ctx context.Context) context.Context {
-	if watched, ok := ctx.(watchedContext); ok {
+	switch watched := ctx.(type) {
+	case watchedContext:
+		return watched.Context
+	case jobContext:
 		return watched.Context
 	}
 	return ctx
@@ -82,18 +124,34 @@ func (e *Execution) noteFailedCall(ctx context.Context) {
 }
 
 // callOnceFunction fails if the stop may have cut the function short, even if that has caught the error.
-func (e *Execution) callOnceFunction(ctx context.Context, name string, function func(context.Context) (any, error)) (any, error) {
+func (e *Execution) callOnceFunction(ctx context.Context, callerDone <-chan struct{}, name string, function func(context.Context) (any, error)) (any, error) {
+	if !isCleanup(ctx) {
+		e.interruption.functions.Add(1)
+		defer e.interruption.functions.Add(-1)
+	}
 	work, jobUses := watchedContext{ctx, new(atomic.Uint64)}, e.contextUses.Load()
 	value, err := function(work)
 	if err != nil || !e.isStopped() || isCleanup(ctx) {
 		return value, err
 	}
 	_, isIncomplete := e.checkpoints.open.incomplete.Load(name)
-	// A closure can also use the context of the job, which ends at once.
-	if isIncomplete || ctx.Err() != nil && work.uses.Load() > 0 || e.contextUses.Load() > jobUses {
+	hasUsedOwn, isTimeout := work.uses.Load() > 0, e.ctx.Err() == context.DeadlineExceeded
+	// A closure can also use the context of the job, or one that was derived from it. The shield delays neither the deadline of such a
+	// context nor its cancellation by a sibling that has met the stop.
+	hasOuterEnded := e.interruption.isSent.Load() || !hasUsedOwn && jobUses > 0 && (isTimeout || callerDone != e.ctx.Done() && isClosed(callerDone))
+	if isIncomplete || ctx.Err() != nil && hasUsedOwn || e.contextUses.Load() > jobUses || hasOuterEnded {
 		return nil, e.ctx.Err()
 	}
 	return value, nil
+}
+
+func isClosed(channel <-chan struct{}) bool {
+	select {
+	case <-channel:
+		return true
+	default:
+		return false
+	}
 }
 
 // shield returns a context that ends with ctx, except that a stop of the job reaches it only after most of the grace period.
@@ -112,10 +170,11 @@ func (e *Execution) shield(ctx context.Context) (_ context.Context, release func
 	}
 	detach := context.AfterFunc(ctx, func() {
 		cause := context.Cause(ctx)
-		if e.isStopped() && errors.Is(cause, context.Cause(e.ctx)) {
-			sleep(shielded, e.shieldPeriod())
-		} else if hasOwnDeadline && ctx.Err() == context.DeadlineExceeded {
+		if hasOwnDeadline && ctx.Err() == context.DeadlineExceeded {
 			return // The timer ends it with the same error.
+		} else if e.isStopped() {
+			cause = context.Cause(e.ctx)
+			sleep(shielded, e.shieldLeft())
 		}
 		cancel(cause)
 	})
@@ -126,10 +185,12 @@ func (e *Execution) shield(ctx context.Context) (_ context.Context, release func
 	}
 }
 
-func (e *Execution) shieldPeriod() time.Duration {
+// shieldLeft returns how much longer a running Once is left alone. Its first call must follow the stop request at once.
+func (e *Execution) shieldLeft() time.Duration {
+	e.interruption.noteStop.Do(func() { e.interruption.stoppedAt = time.Now() })
 	grace := e.grace
 	if e.isReturning() {
 		grace = min(grace, abandonDelay-storeGrace)
 	}
-	return time.Duration(float64(grace) * onceShareOfGrace)
+	return time.Duration(float64(grace)*onceShareOfGrace) - time.Since(e.interruption.stoppedAt)
 }

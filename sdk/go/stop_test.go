@@ -51,6 +51,18 @@ func TestStopEndsProgress(t *testing.T) {
 			_, err := raftsman.Once(ctx, job, "charge", func(ctx context.Context) (bool, error) { stop(); <-ctx.Done(); return false, nil })
 			return err
 		},
+		"once that catches the error of an earlier context": func(ctx context.Context, job job, stop func()) error {
+			derived, cancel := context.WithCancel(ctx)
+			defer cancel()
+			_, err := raftsman.Once(ctx, job, "charge", func(context.Context) (bool, error) { stop(); <-derived.Done(); return false, nil })
+			return err
+		},
+		"once that catches the cancellation of its group": func(ctx context.Context, job job, stop func()) error {
+			group, cancel := context.WithCancel(ctx)
+			defer cancel()
+			_, err := raftsman.Once(group, job, "charge", func(context.Context) (bool, error) { stop(); cancel(); return group.Err() == nil, nil })
+			return err
+		},
 		"once that uses the job's context": func(ctx context.Context, job job, stop func()) error {
 			_, err := raftsman.Once(ctx, job, "charge", func(context.Context) (bool, error) { stop(); return ctx.Err() == nil, nil })
 			return err
@@ -73,6 +85,18 @@ func TestRunningOnceIsLeftAloneAndStored(t *testing.T) {
 	result := simulateStop(raftsman.ErrTerminated, func(ctx context.Context, job *raftsman.Execution, stop func()) error {
 		_, err := raftsman.Once(ctx, job, "charge", func(ctx context.Context) (int, error) { stop(); return 1, ctx.Err() })
 		return errors.Join(err, ctx.Err())
+	})
+	equal(t, len(result.Checkpoints), 1)
+}
+
+func TestEarlierContextEndsOnlyAfterTheRunningOnce(t *testing.T) {
+	result := simulateStop(raftsman.ErrTerminated, func(ctx context.Context, job *raftsman.Execution, stop func()) error {
+		derived, cancel := context.WithCancel(ctx)
+		defer cancel()
+		_, err := raftsman.Once(ctx, job, "charge", func(context.Context) (int, error) { stop(); return 1, derived.Err() })
+		<-derived.Done()
+		equal(t, context.Cause(derived), raftsman.ErrTerminated)
+		return err
 	})
 	equal(t, len(result.Checkpoints), 1)
 }

@@ -3,6 +3,7 @@ import { it } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { defineJob, type JobContext } from "raftsman";
 import { runJob } from "raftsman/testing";
+import { fixture, until } from "./support.js";
 
 type Program = (job: JobContext, stop: () => void) => unknown;
 
@@ -26,12 +27,11 @@ const INTERRUPTED: Record<string, Program> = {
       stop();
       return job.save("row", 1).catch(() => "copied");
     }),
-  "a once that holds the signal of the job": (job, stop) => {
+  "a once that reads the signal of the job": (job, stop) => {
     const { signal } = job;
     return job.once("charge", () => {
-      const charged = setTimeout(60_000, "paid", { signal }).catch(() => "declined");
       stop();
-      return charged;
+      return signal.aborted ? "declined" : "paid";
     });
   },
 };
@@ -52,6 +52,42 @@ it("a running once is left alone and stored", async () => {
       return setTimeout(1, "paid", { signal: job.signal });
     });
   assert.deepEqual(await runStopped(program), ["EXECUTE_SUCCESS", ["charge"]]);
+});
+
+it("a signal that was derived earlier is aborted only after the running once", async () => {
+  const seen: unknown[] = [];
+  const program: Program = async (job, stop) => {
+    const signal = AbortSignal.any([job.signal]);
+    const charge = () => {
+      const charged = setTimeout(1, "paid", { signal }).catch(() => "declined");
+      stop();
+      return charged;
+    };
+    seen.push(await job.once("charge", charge), signal.aborted);
+  };
+  assert.deepEqual(await runStopped(program), ["EXECUTE_EXCEPTION", ["charge"]]);
+  assert.deepEqual(seen, ["paid", true]);
+});
+
+it("a once that catches the error of a signal that was derived earlier runs again", async (t) => {
+  const { client, newWorker } = fixture(t);
+  const task = defineJob("task");
+  let hasStarted = false;
+  const worker = newWorker({ drainTimeout: 1 }).handle(task, (job) => {
+    const signal = AbortSignal.any([job.signal]);
+    return job.once("charge", () => {
+      hasStarted = true;
+      return setTimeout(60_000, "paid", { signal }).catch(() => "declined");
+    });
+  });
+  await worker.start();
+  const job = await client.submit(task);
+  await until(() => hasStarted);
+  await worker.close();
+  await newWorker()
+    .handle(task, (job) => job.once("charge", () => "paid"))
+    .start();
+  assert.equal(await job.result(), "paid");
 });
 
 it("cleanup is stored after a stop", async () => {

@@ -102,6 +102,7 @@ export class JobContext<Payload = unknown> {
   /**
    * Aborted after a cancellation, the run timeout, a lost lease or the drain timeout. Its reason is a `Stopped`. A job that has taken the
    * signal cannot succeed after that. Inside `once`, this is another signal, which is aborted after most of the grace period.
+   * The abort event of the job's own signal waits as long for a running `once`.
    */
   get signal(): AbortSignal {
     return this.#stops.takeSignal();

@@ -1,6 +1,6 @@
 /**
  * The signals with which a job learns of a stop request. The SDK cannot see what a listener does, so a job counts as told if it has taken
- * its signal at all. Inside `once`, it gets a signal that is aborted later.
+ * its signal at all. A running `once` delays the abort event of every signal, because its function may use any of them.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setMaxListeners } from "node:events";
@@ -13,7 +13,7 @@ export interface OnceCall {
   name: string;
   isCleanup: boolean;
   hasTakenSignal?: boolean;
-  /** Whether the stop reaches the function at once, through a failed call or the signal of the whole job. */
+  /** Whether the function has learned of the stop, from a failed call or by reading the signal of the whole job. */
   isExposed?: boolean;
 }
 
@@ -73,7 +73,8 @@ export class Stops {
   noteReported(): void {
     if (!this.request.aborted) return;
     this.#hasReportedStop = true;
-    this.#exposeCaller();
+    const call = this.enclosing;
+    if (call) call.isExposed = true;
   }
 
   throwIfStopped(): void {
@@ -87,7 +88,8 @@ export class Stops {
     const { signal } = this.#openShield();
     try {
       const value = await callingOnce.run(call, work);
-      if (!call.isCleanup && (call.isExposed || (call.hasTakenSignal && signal.aborted))) this.request.throwIfAborted();
+      const mayBeInterrupted = signal.aborted && (call.hasTakenSignal || this.#jobSignal !== undefined);
+      if (!call.isCleanup && (call.isExposed || mayBeInterrupted)) this.request.throwIfAborted();
       return value;
     } finally {
       this.#running.delete(call);
@@ -110,23 +112,23 @@ export class Stops {
     this.#shield?.abort(this.request.reason);
   }
 
-  /** The function of a `once` may be a closure that holds this signal, so its use is watched. */
+  /** Its state shows a stop at once. Its listeners and the signals that were derived from it wait for the running `once` calls. */
   #createJobSignal(): AbortSignal {
     const controller = newController();
-    onAbort(this.request, () => controller.abort(this.request.reason));
-    for (const name of ["aborted", "reason", "throwIfAborted", "addEventListener"]) {
+    onAbort(this.#openShield().signal, () => controller.abort(this.request.reason));
+    const members = {
+      aborted: () => this.request.aborted,
+      reason: () => this.request.reason,
+      throwIfAborted: () => () => this.throwIfStopped(),
+    };
+    for (const [name, read] of Object.entries(members)) {
       const get = () => {
-        this.#exposeCaller();
-        return Reflect.get(AbortSignal.prototype, name, controller.signal);
+        this.noteReported();
+        return read();
       };
       Object.defineProperty(controller.signal, name, { get, configurable: true });
     }
     return controller.signal;
-  }
-
-  #exposeCaller(): void {
-    const call = this.enclosing;
-    if (call) call.isExposed = true;
   }
 }
 
