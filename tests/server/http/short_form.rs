@@ -154,7 +154,7 @@ async fn request_that_names_a_missing_secret_is_rejected() {
     let request = json!({ "url": "https://example.com/run", "bearer_token": { "secret": "hunter2" } });
     let (secrets, kind) = (json!({ "hunter2": "value", "other": "value" }), "raftsman.http");
     let payload = request.to_string();
-    let call = job(&json!({ "kind": kind, "payload": payload }));
+    let call = json!({ "task_id": "t", "node_group": "g", "kind": kind, "payload": payload });
     let step = json!({ "name": "a", "kind": kind, "payload": payload });
     let group = json!({ "name": "g", "steps": [step], "secrets": { "names": ["other"] } });
     let restricted = job(&json!({ "kind": "workflow", "steps": [group], "secret_params": secrets }));
