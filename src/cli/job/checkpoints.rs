@@ -1,6 +1,7 @@
 //! `raftsman job checkpoints`: shows the checkpoints and unread signals of a run.
 
 use clap::builder::NonEmptyStringValueParser;
+use raftsman_domain::Outcome;
 use raftsman_protocol::pb;
 use raftsman_protocol::pb::list_checkpoints_request::Target::{JobId, RunId};
 
@@ -100,6 +101,10 @@ fn write_value(response: &pb::ListCheckpointsResponse) -> CommandResult {
             checkpoint.name,
             state(checkpoint)
         ))),
+        Some(checkpoint) if Outcome::is_masked(&checkpoint.value) => Err(Failure::Failed(anyhow::anyhow!(
+            "checkpoint {:?} contains a secret, so only its run can read the unaltered value",
+            checkpoint.name
+        ))),
         Some(checkpoint) => Ok(write_raw(&checkpoint.value)?),
     }
 }
@@ -139,5 +144,18 @@ fn state(checkpoint: &pb::Checkpoint) -> &'static str {
         pb::CheckpointKind::Wait => "ENDED",
         pb::CheckpointKind::Signal => "RECEIVED",
         pb::CheckpointKind::Result | pb::CheckpointKind::Cursor | pb::CheckpointKind::Unspecified => "STORED",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn masked_value_is_not_written_as_raw_data() {
+        let checkpoint =
+            pb::Checkpoint { value: Outcome::mark_as_masked(b"***".to_vec()), ..Default::default() };
+        let response = pb::ListCheckpointsResponse { checkpoints: vec![checkpoint], ..Default::default() };
+        assert!(matches!(write_value(&response), Err(Failure::Failed(_))));
     }
 }
