@@ -183,7 +183,8 @@ func (c clusterSteps) readInputs(ctx context.Context, step, token string) ([]Inp
 		Inputs []Input
 		Token  string `json:"next_page_token"`
 	}
-	err := c.send(ctx, apiPath("inputs"), object{"step": step, "page_size": itemsPerRequestMax, "page_token": token}, "inputs", &response)
+	request := object{"step": step, "page_size": itemsPerRequestMax, "page_token": token, "allow_masked": true}
+	err := c.send(ctx, apiPath("inputs"), request, "inputs", &response)
 	return response.Inputs, response.Token, err
 }
 

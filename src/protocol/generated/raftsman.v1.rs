@@ -20522,6 +20522,10 @@ pub struct ReadInputsRequest {
     /// The `next_page_token` of the previous page.
     #[prost(string, tag = "6")]
     pub page_token: ::prost::alloc::string::String,
+    /// Whether the caller recognizes a result in which a secret was masked by its last line, `\[... secret masked ...\]`. If
+    /// false, a page with such a result fails with INVALID_ARGUMENT.
+    #[prost(bool, tag = "7")]
+    pub allow_masked: bool,
 }
 /// Response message for TaskTrackerService.ReadInputs.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -144,6 +144,7 @@ impl Inputs {
             step: self.step.clone(),
             page_size,
             page_token,
+            allow_masked: true,
         };
         let page = context.link.read_inputs(context, request).await.map_err(|error| error.to_job_error())?;
         self.page = page.inputs.into();

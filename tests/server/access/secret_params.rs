@@ -146,6 +146,32 @@ async fn printed_secret_is_masked_with_and_without_a_session_and_after_a_rotatio
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn masked_input_reaches_only_a_worker_that_recognizes_it() {
+    let (cluster, admin) = cluster_with_auth(1).await;
+    let mut worker = Worker { cluster: &cluster, token: admin.clone(), polls: 0 };
+    let steps = json!([{ "name": "login", "kind": "k" }, { "name": "use", "kind": "k", "after": ["login"] }]);
+    let job =
+        json!({ "task_id": "t1", "node_group": "trade", "secret_params": { "key": SECRET }, "steps": steps });
+    post(&cluster, "/v1/jobs", &admin, job).await;
+    let mut done = worker.identity();
+    let execution = worker.next_job().await["execution"].take();
+    done["results"] = json!([{ "execution": execution, "action": "EXECUTE_SUCCESS", "result": format!("app:{SECRET}@db") }]);
+    post(&cluster, "/v1/complete", &admin, done).await;
+
+    let execution = worker.next_job().await["execution"].take();
+    let mut read = json!({ "node_group": "trade", "identity": "w1", "execution": execution });
+    let (status, response) =
+        send_from_client_ip(&cluster, 0, (Method::POST, "/v1/inputs"), &admin, read.clone()).await;
+    assert_eq!(status, StatusCode::BAD_REQUEST, "{response}");
+    assert!(response.to_string().contains("masked in the result of child 0 of step login"), "{response}");
+
+    read["allow_masked"] = true.into();
+    let response = post(&cluster, "/v1/inputs", &admin, read).await;
+    assert_eq!(response["inputs"][0]["result"], "app:************@db\n[... secret masked ...]");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn viewers_see_no_secret_in_checkpoints_items_or_steps() {
     let (cluster, admin) = cluster_with_auth(1).await;
     let mut worker = Worker { cluster: &cluster, token: admin.clone(), polls: 0 };

@@ -190,7 +190,7 @@ export class JobContext<Payload = unknown> {
       (typeof step !== "string" && step.decodeResult) || ((bytes: Buffer) => new ValueType<Result, Result>("input").decode(bytes));
     let token: string | undefined;
     do {
-      const request = { step: stepName(step), page_size: INPUT_PAGE_SIZE, page_token: token };
+      const request = { step: stepName(step), page_size: INPUT_PAGE_SIZE, page_token: token, allow_masked: true };
       const page: InputPage = toRecord(
         await this.#channel.call("inputs", request).catch((error) => {
           this.#stops.noteReported();

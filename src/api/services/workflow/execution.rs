@@ -7,7 +7,7 @@ use raftsman_domain::workflow::limits::{
     DEFINITION_BYTES_MAX, DEPTH_MAX, EMIT_BYTES_MAX, EMIT_ITEMS_MAX, KEY_BYTES_MAX, STEPS_MAX,
 };
 use raftsman_domain::{
-    ExecutionId, FieldError, Identity, Item, JobSpec, NodeGroup, RunId, Scope, StepName, Workflow,
+    ExecutionId, FieldError, Identity, Item, JobSpec, NodeGroup, Outcome, RunId, Scope, StepName, Workflow,
 };
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::pb;
@@ -187,13 +187,29 @@ pub(crate) async fn read_inputs(
             return Ok(Err(invalid_argument(vec![FieldError::new("step", problem)])));
         }
         let page = rows.inputs(&scope, only.as_ref(), first, limit)?;
+        let inputs = Vec::from_iter(page.rows.iter().map(|(step, child)| input(step, child)));
+        if !request.allow_masked
+            && let Some(masked) = inputs.iter().find(|input| Outcome::is_masked(&input.result))
+        {
+            return Ok(Err(masked_input_error(masked)));
+        }
         Ok(Ok(pb::ReadInputsResponse {
-            inputs: page.rows.iter().map(|(step, child)| input(step, child)).collect(),
+            inputs,
             inputs_id: format!("{}/{}/{}/{level}", scope.run(), step.name, request.step),
             next_page_token: page.next.map(|next| filters.token(&pack_cursor(next))).unwrap_or_default(),
         }))
     };
     read_rows_for_job(tracker, note, read).await?
+}
+
+/// A caller that does not know the marker would take the asterisks for data.
+fn masked_input_error(input: &pb::Input) -> Status {
+    let problem = format!(
+        "is not set, and a secret was masked in the result of child {} of step {}; return no secret param or token, or \
+         upgrade the worker to one that recognizes such a result",
+        input.index, input.step
+    );
+    invalid_argument(vec![FieldError::new("allow_masked", problem)])
 }
 
 fn pack_cursor((position, index): InputCursor) -> u64 {

@@ -100,7 +100,7 @@ class StepChannel:
 
     def read_inputs(self, step: str, page_token: str) -> tuple[list[Input], str]:
         """Returns one page of inputs and the token of the next page, which is empty after the last one."""
-        page = self.call("inputs", {"step": step, "page_size": _PAGE_SIZE, "page_token": page_token})
+        page = self.call("inputs", {"step": step, "page_size": _PAGE_SIZE, "page_token": page_token, "allow_masked": True})
         return [Input.of(data) for data in page.get("inputs", [])], page.get("next_page_token", "")
 
     def _close_batch(self) -> None:

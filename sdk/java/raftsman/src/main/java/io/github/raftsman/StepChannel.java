@@ -108,6 +108,7 @@ final class StepChannel {
         body.put("step", step);
         body.put("page_size", PAGE_SIZE);
         body.put("page_token", token);
+        body.put("allow_masked", true);
         return post("/v1/inputs", body);
     }
 
