@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::workflow::Operand;
-use super::{ContentType, JobSpec};
+use super::{ContentType, JobSpec, StepName};
 
 /// The input of one run, where it differs from the job's.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -65,6 +65,21 @@ impl RunOverrides {
         let new = self.params.keys().filter(|name| !known.contains(name));
         let mut pairs = new.filter_map(|given| Some((given.as_str(), *owners.get(&variable(given)?)?)));
         pairs.find(|(given, known)| !given.eq_ignore_ascii_case(known))
+    }
+
+    /// Returns a param and a step whose default would replace it. A step's value counts as a default unless it deviates from
+    /// the workflow's own value of that param.
+    #[doc(hidden)]
+    pub fn shadowed_param<'a>(&'a self, job: &'a JobSpec) -> Option<(&'a str, &'a StepName)> {
+        for step in job.extension.workflow.as_ref()?.all_steps() {
+            for (name, own) in &step.params {
+                let is_default = job.params.get(name).is_none_or(|inherited| inherited == own);
+                if is_default && self.params.get(name).is_some_and(|given| given != own) {
+                    return Some((name, &step.name));
+                }
+            }
+        }
+        None
     }
 
     /// Returns the specification that the run executes.

@@ -146,6 +146,14 @@ fn overrides_problem(change: &Change<'_>, job: &JobSpec, overrides: &RunOverride
              another name"
         ));
     }
+    if Rule::TriggerParamsReachSteps.applies_at(change.feature_level())
+        && let Some((name, step)) = overrides.shadowed_param(job)
+    {
+        return Some(format!(
+            "step {step} would ignore param {name}, because it has its own value; move that default to the workflow, or \
+             give the workflow another value of {name} if the step must keep its own"
+        ));
+    }
     let errors = overrides.applied_to(job).check().err()?;
     let problems: Vec<String> = errors.iter().map(ToString::to_string).collect();
     Some(problems.join("; "))

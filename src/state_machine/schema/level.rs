@@ -198,6 +198,8 @@ pub enum Rule {
     UpdatedStepsAreRetried,
     /// A kept run of a scheduled workflow keeps the logs of all its children while there is room.
     KeptRunsHaveAllChildren,
+    /// A trigger is rejected if the default of a step would replace one of its params.
+    TriggerParamsReachSteps,
 }
 
 impl Rule {

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use raftsman_domain::{Action, JobId, JobSpec, RunOverrides, limits};
+use raftsman_domain::{Action, JobId, JobSpec, OnFailure, RetryPolicy, RunOverrides, Step, Workflow, limits};
 
 use super::{MINUTE_MS, START_MS, cron, group, trigger_at, with_secret};
 use crate::fixture::Fixture;
 use crate::schema::command::{RequestKey, Retry, RetryTarget, TriggerWith};
-use crate::schema::level::{CHECKPOINTS, NEWEST};
+use crate::schema::level::{CHECKPOINTS, NEWEST, V0_1_3};
 use crate::schema::reply::Rejection;
 use crate::tests::helpers::operation;
 use crate::{Command, Reply};
@@ -94,6 +94,31 @@ fn a_trigger_cannot_imitate_a_secret_but_may_respell_another_param() {
         let params = BTreeMap::from([("day".to_owned(), "today".to_owned())]);
         let job = it.create(&JobSpec { params, ..with_secret(&cron(), "value") });
         assert_eq!(is_invalid(&it.run(trigger_with(job, param))), is_rejected, "{param} at level {level}");
+    }
+}
+
+#[test]
+fn a_trigger_is_rejected_if_the_default_of_a_step_would_replace_its_param() {
+    let day =
+        |value: Option<&str>| BTreeMap::from_iter(value.map(|value| ("day".to_owned(), value.to_owned())));
+    for (level, of_workflow, of_step, is_rejected) in [
+        (NEWEST, None, Some("today"), true),
+        (NEWEST, Some("today"), Some("today"), true),
+        (NEWEST, Some("today"), Some("yesterday"), false),
+        (NEWEST, Some("today"), None, false),
+        (NEWEST, None, Some("monday"), false),
+        (V0_1_3, None, Some("today"), false),
+    ] {
+        let mut spec = JobSpec { params: day(of_workflow), retry: RetryPolicy::default(), ..cron() };
+        let step =
+            Step { kind: Some(spec.kind.clone()), params: day(of_step), ..Step::new("pay".parse().unwrap()) };
+        let steps = |step| Some(Arc::new(Workflow { steps: vec![step], on_failure: OnFailure::Continue }));
+        spec.extension.workflow =
+            steps(Step { workflow: steps(step), ..Step::new("group".parse().unwrap()) });
+        let mut it = Fixture::with_tracker_at(level);
+        let job = it.create(&spec);
+        let reply = it.run(trigger_with(job, "day"));
+        assert_eq!(is_invalid(&reply), is_rejected, "{of_workflow:?} and {of_step:?} at level {level}");
     }
 }
 
