@@ -10,7 +10,7 @@ use super::state::Tables;
 use crate::index::active::Waiter;
 use crate::schema::key::Key;
 use crate::schema::level::URL_JOBS;
-use crate::schema::limits::BURST_DELAY_MAX;
+use crate::schema::limits::{BURST_DELAY_MAX, DUE_PER_ENTRY_MAX};
 use crate::schema::row::Row;
 
 /// Due occurrences that lose nothing if they are settled up to [`BURST_DELAY_MAX`] late.
@@ -66,6 +66,24 @@ impl Tables {
     /// Whether the node group still has a waiting run or occurrence that is due at `due` or earlier.
     pub fn has_waiting_until(&self, group: &NodeGroup, due: Timestamp) -> bool {
         self.indexes.waiting_index().first_of(group).is_some_and(|first| first <= due)
+    }
+
+    /// Returns the node groups and due times of the bursts that an earlier leader may have delayed.
+    pub fn unfinished_bursts(&self) -> BTreeMap<NodeGroup, Timestamp> {
+        let (now, indexes) = (self.meta.now, &self.indexes);
+        // Lower levels have no `Overtake`, and a single tick needs none.
+        if self.meta.feature_level < URL_JOBS || indexes.due(now).nth(DUE_PER_ENTRY_MAX - 1).is_none() {
+            return BTreeMap::new();
+        }
+        let mut bursts = BTreeMap::new();
+        for (group, first, mut entries) in indexes.waiting_index().due_queues(now) {
+            if !indexes.gates().has_gates(group)
+                && matches!(entries.next(), Some((_, _, Waiter::Occurrence(_))))
+            {
+                bursts.insert(group.clone(), first);
+            }
+        }
+        bursts
     }
 
     /// Returns the waiting occurrences that are due, unless anything would suffer if they were settled later, or one of their

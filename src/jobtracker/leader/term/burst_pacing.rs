@@ -17,7 +17,7 @@ const READY_MIN: usize = DUE_PER_ENTRY_MAX / 4;
 /// TaskTrackers and not by the cluster, so they gain nothing from it.
 const PAUSE_IN_TICKS: u64 = 8;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct BurstPacing {
     pause: Option<Pause>,
     /// The due time of each node group's burst that has been delayed and has occurrences left.
@@ -33,6 +33,11 @@ struct Pause {
 }
 
 impl BurstPacing {
+    /// A new leader cannot know whether its predecessor has delayed a burst, so it assumes that.
+    pub(super) fn recover(tables: &Tables) -> BurstPacing {
+        BurstPacing { pause: None, delayed: tables.unfinished_bursts() }
+    }
+
     /// Decides on a pause after a tick that took this long to commit.
     pub(super) fn on_tick(&mut self, tables: &Tables, took: Duration) {
         self.delayed.retain(|group, due| tables.has_waiting_until(group, *due));

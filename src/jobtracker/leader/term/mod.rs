@@ -117,6 +117,7 @@ impl LeaderState {
         now: Instant,
     ) -> Result<LeaderState, BaseError> {
         let dispatcher = Dispatcher::recover(timeouts, &machine.read(), now)?;
+        let burst_pacing = BurstPacing::recover(machine.read().tables());
         let mut state = LeaderState {
             term,
             machine: Arc::clone(&machine),
@@ -135,7 +136,7 @@ impl LeaderState {
             process_holds: BTreeMap::new(),
             ticking: false,
             next_due: None,
-            burst_pacing: BurstPacing::default(),
+            burst_pacing,
             needs_plan: true,
             planning: false,
             ending: BTreeSet::new(),

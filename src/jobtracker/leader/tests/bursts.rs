@@ -165,6 +165,18 @@ fn time_critical_job_that_is_due_during_a_pause_is_not_skipped() {
 }
 
 #[test]
+fn job_that_is_due_during_a_failover_does_not_wait_for_the_rest_of_the_burst() {
+    let timer =
+        JobSpec { schedule: Schedule::TriggerTime(Timestamp::from_millis(DUE_MS + 5)), ..job("timer") };
+    let mut scene = Scene::at_burst(level::NEWEST, 2 * DUE_PER_ENTRY_MAX + 100, vec![timer]);
+    scene.term = scene.term.next();
+    scene.term.at = Timestamp::from_millis(DUE_MS + 5);
+    assert_eq!(scene.unsettled(), DUE_PER_ENTRY_MAX + 101);
+    scene.term.commit_entry().unwrap();
+    assert_eq!(scene.unsettled(), 100, "only the rest of the burst still waits");
+}
+
+#[test]
 fn gated_job_that_is_submitted_behind_many_others_during_a_pause_is_not_skipped() {
     let mut scene = Scene::at_burst(level::NEWEST, 2 * DUE_PER_ENTRY_MAX + 100, Vec::new());
     let later = |task: &str| JobSpec {
