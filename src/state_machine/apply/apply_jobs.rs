@@ -218,8 +218,10 @@ fn create_job(
     let id = match definition.extension.suspended || plan.suspends == Some(true) {
         true => {
             // A declared suspension has no end.
-            let pruned = plan.member.as_ref().filter(|_| !definition.extension.suspended);
-            let until = pruned.and_then(|member| member.extension.suspended_until);
+            let until = match &plan.member {
+                Some(pruned) if !definition.extension.suspended => pruned.extension.suspended_until,
+                Some(_) | None => None,
+            };
             submit::create_suspended(change, spec, until, Requester::of(&command.request, &reason(command)))?
         }
         false => crate::lifecycle::start::create_job(change, spec)?,

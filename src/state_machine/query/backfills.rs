@@ -240,7 +240,7 @@ impl Rows<'_> {
         for backfill in self.backfill_candidates((job, spec), WORK_MAX / WORK_PER_BACKFILL + 1)? {
             work += WORK_PER_BACKFILL;
             if let Some(row) = self.job_row(backfill)?
-                && self.does_work_of(&row.spec, (job, spec))?
+                && self.does_work_of(&row.spec, job, spec)?
             {
                 let mut found = CoveredTimes::default();
                 work += self.read_coverage((backfill, &row), range, &mut found)?;
@@ -257,7 +257,7 @@ impl Rows<'_> {
     }
 
     /// Whether a backfill belongs to the job, or to an earlier one with the same task key and work.
-    fn does_work_of(&self, backfill: &JobSpec, (job, spec): (JobId, &JobSpec)) -> Result<bool, BaseError> {
+    fn does_work_of(&self, backfill: &JobSpec, job: JobId, spec: &JobSpec) -> Result<bool, BaseError> {
         let Some(source) = named_source(backfill) else { return Ok(false) };
         let is_predecessor = |earlier: Arc<JobRow>| {
             (&earlier.spec.node_group, &earlier.spec.task_id) == (&spec.node_group, &spec.task_id)

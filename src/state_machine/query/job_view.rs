@@ -98,7 +98,7 @@ impl Rows<'_> {
         for (run, _) in runs.iter_mut().zip(periodic).filter(|(_, periodic)| periodic.is_none()) {
             if let Some(RunView { id, state: RunState::Ended(row), .. }) = run
                 && let Some((earlier, row)) =
-                    run_before_skips(self.meta().feature_level, (*id, row.final_state), |run| {
+                    run_before_skips(self.meta().feature_level, *id, row.final_state, |run| {
                         self.finished_run(run)
                     })?
             {
@@ -127,7 +127,8 @@ impl Rows<'_> {
 /// dropped occurrence is missing work, so no earlier success hides it.
 pub(crate) fn run_before_skips(
     level: u32,
-    (last, final_state): (RunId, FinalState),
+    last: RunId,
+    final_state: FinalState,
     read: impl Fn(RunId) -> Result<Option<Arc<HistoryRow>>, BaseError>,
 ) -> Result<Option<(RunId, Arc<HistoryRow>)>, BaseError> {
     if !is_deliberate_skip(final_state) || !Rule::EndedSchedulesShowTheirLastRun.applies_at(level) {

@@ -76,7 +76,7 @@ pub(in crate::apply) fn last_final_state(change: &Change<'_>, job: JobId) -> Res
     let last = first_final_state_from(change, RunId { job, number })?;
     if let Some(final_state) = last
         && let Some((_, row)) =
-            run_before_skips(change.feature_level(), (RunId { job, number }, final_state), |run| {
+            run_before_skips(change.feature_level(), RunId { job, number }, final_state, |run| {
                 change.history_row(run)
             })?
     {

@@ -71,9 +71,10 @@ impl Gaps {
         child: &ChildRow,
     ) -> Result<bool, BaseError> {
         let has_items = child.end.as_ref().is_some_and(|end| end.items.is_some());
-        let Some(id) = child.steps_in(id).filter(|_| self.reaches_into(change, step) && !has_items) else {
+        let Some(id) = child.steps_in(id) else { return Ok(false) };
+        if has_items || !self.reaches_into(change, step) {
             return Ok(false);
-        };
+        }
         let (old, progress) = (change.definition(id)?, change.workflow(id)?);
         let new = match (&step.workflow, progress.returned) {
             (Some(nested), None) => nested,
