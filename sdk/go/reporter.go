@@ -50,6 +50,7 @@ func (s *session) report(execution string, log *logBuffer, verdicts chan verdict
 		if !s.awaitLines(sent) {
 			stopSending()
 			s.logger.Warn("log lines are dropped because they could not be delivered in time", "execution", execution)
+			s.markLostLines(execution, log.pendingLines())
 		}
 		s.deliver(execution, end)
 	case <-s.ctx.Done():
@@ -95,6 +96,18 @@ func (s *session) awaitLines(sent <-chan struct{}) bool {
 		}
 	}
 	return false
+}
+
+// markLostLines tries once to report a warning under the last line's number. The cluster counts the lines before it as dropped.
+func (s *session) markLostLines(execution string, lines []logLine) {
+	if len(lines) == 0 {
+		return
+	}
+	marker := lines[len(lines)-1]
+	marker.Level, marker.Text = "WARN", "this log line could not be delivered"
+	request := s.request("report", object{"logs": []object{{"execution": execution, "lines": []logLine{marker}}}}, "logs")
+	request.isSingleAttempt = true
+	_, _ = s.tracker.Client.transport.send(s.ctx, request, &None{}) // The result must not wait for the marker either.
 }
 
 func (s *session) resendStoredResults() error {

@@ -29,7 +29,8 @@ def line_cases() -> Iterator[Case]:
     yield Case("last log lines that fail in a result are sent separately", parts, setup, only="http")
 
     firewall = [inject("403 page", call, times="always", containing="DROP TABLE", is_optional=call == "report") for call in ("complete", "report")]
-    steps = [*firewall, *short_jobs("DROP TABLE staging"), *successes(), CLEAR_FAULTS]
+    markers = [delivered("line", execution=f"$short{job}", number=2, level="WARN", text="~could not be delivered") for job in range(JOBS)]
+    steps = [*firewall, *short_jobs("DROP TABLE staging", "DROP TABLE orders"), *successes(), *markers, CLEAR_FAULTS]
     yield Case("last log lines that a proxy rejects do not hold back the result", [Part("", steps)], setup, only="http")
 
 

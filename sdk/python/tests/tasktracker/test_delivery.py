@@ -50,7 +50,7 @@ def test_a_blocked_log_line_delays_only_its_own_result(monkeypatch: pytest.Monke
         monkeypatch.setattr("raftsman._runtime._reporter._LOG_WAIT", 0)
         leader.wait(lambda: leader.results[1:])
     assert [(result["execution"], result["result"]) for result in leader.results] == [("2", '"done"'), ("1", '"done"')]
-    assert [line["text"] for line in leader.lines] == ["fine"]
+    assert [line["text"] for line in leader.lines] == ["fine", "this log line could not be delivered"]
 
 
 @pytest.mark.parametrize("method", ["_reporter.Reporter._complete", "_session.Session._replace_blocked"])

@@ -80,6 +80,11 @@ export class JobLog {
     return bytes > 0 && bytes <= bytesMax;
   }
 
+  /** Returns a warning with the number of the last pending line. The cluster counts the lines before it as dropped. */
+  lossMarker(): Line[] {
+    return this.lines.slice(-1).map((line) => ({ ...line, level: "WARN", text: "this log line could not be delivered" }));
+  }
+
   acknowledge(upTo: number): void {
     this.lines = this.lines.filter((line) => line.number > upTo);
   }

@@ -143,6 +143,8 @@ export class Reporter {
       } catch (error) {
         const log = this.#dirtyLogs.get(execution);
         if (!log || performance.now() - endedAt < LINES_WAIT_MS_MAX) throw error;
+        // The result must not wait for the marker either.
+        if (log.lines.length) await this.#call("report", { logs: [{ execution, lines: log.lossMarker() }] }).catch(() => {});
         // The lines stay pending if this fails too, so that an outage loses none.
         await this.#settle([execution]);
         this.#dirtyLogs.delete(execution);

@@ -37,6 +37,8 @@ _ORIGIN_BYTES_MAX = 256
 _BACKOFF_MIN, _BACKOFF_MAX = 0.05, 1.0
 #: How long, in seconds, a result waits for log lines that cannot be delivered. The cluster drops lines after the result.
 _LOG_WAIT = 10.0
+#: Replaces the last of the lines that were not delivered in that time.
+_LOST_LINE = "this log line could not be delivered"
 #: The reasons with which the cluster rejects the content of a request. No other error changes or drops anything.
 _CONTENT_REASONS = ("INVALID_ARGUMENT", "REQUEST_TOO_LARGE")
 
@@ -203,6 +205,7 @@ class Reporter:
                 if not is_overdue or not (results or returning):
                     raise
                 self._throttled_lines_log.warn("cannot deliver log lines; sending the result without them: %s", error)
+                self._mark_lost_lines(log_buffers)
             if returning:
                 self._return(returning)
             for part in _batches(results):
@@ -210,6 +213,15 @@ class Reporter:
         except (Undelivered, Rejected) as error:
             self._throttled_log.warn("cannot report to the cluster, retrying: %s", error)
             self._postpone(batch, error)
+
+    def _mark_lost_lines(self, log_buffers: dict[str, JobLogBuffer]) -> None:
+        """Tries once to report a warning under the last line's number. The cluster counts the lines before it as dropped."""
+        for execution, log_buffer in log_buffers.items():
+            if lines := log_buffer.pending()[0]:
+                logs = [{"execution": execution, "lines": [{**lines[-1], "level": "WARN", "text": _LOST_LINE}]}]
+                self._transport.try_once(
+                    Request("POST", "/v1/report", {**self._identity_fields, "logs": logs}, sender=Sender.CONNECTED)
+                )
 
     def _move_lines_into(self, result: dict[str, Any], log_buffers: dict[str, JobLogBuffer]) -> dict[str, Any]:
         """Returns the result with its execution's last lines if they fit. They then need no report."""

@@ -137,6 +137,15 @@ final class LogBuffer {
         return batch.size() == head.size() && bytes <= bytesMax ? batch : Collections.emptyList();
     }
 
+    /** Returns a warning with the number of the last pending line. The cluster counts the lines before it as dropped. */
+    synchronized LogBuffer lossMarker() {
+        LogBuffer marker = new LogBuffer(0);
+        if (!head.isEmpty()) {
+            marker.head.add(Line.now(head.getLast().number, LogLevel.WARN, "this log line could not be delivered"));
+        }
+        return marker;
+    }
+
     /** Removes the given number of lines, which the cluster has stored or discarded. */
     synchronized void acknowledge(int lines) {
         for (int i = 0; i < lines; i++) {

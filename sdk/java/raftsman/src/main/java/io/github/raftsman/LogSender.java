@@ -38,6 +38,16 @@ final class LogSender {
         }
     }
 
+    /** Tries once to mark the pending lines of a finished execution as lost. */
+    void markLost(Completion completion) {
+        LogBuffer marker = completion.lines.lossMarker();
+        try {
+            sendBatch(Collections.singletonMap(completion.token, marker), Collections.emptyList());
+        } catch (RaftsmanException ignored) {
+            // The result must not wait for the marker either.
+        }
+    }
+
     /** Sends one batch, because a running job can log without end. Returns whether lines remain. */
     boolean sendRunning(List<Execution> running) {
         Map<String, LogBuffer> buffers = new LinkedHashMap<>();

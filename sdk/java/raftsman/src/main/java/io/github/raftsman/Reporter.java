@@ -146,6 +146,7 @@ final class Reporter {
                 throw e;
             }
             droppedLinesLog.warn("cannot deliver log lines; sending the result without them: " + e.getMessage());
+            logs.markLost(batch.get(0));
         }
     }
 
