@@ -232,6 +232,19 @@ async fn invalid_output_fails_the_run() {
 }
 
 #[tokio::test]
+async fn masked_input_fails_the_step_without_a_request() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let runner = HttpRunner::new(&format!("http://{}/jobs", listener.local_addr().unwrap())).unwrap();
+    let job = TestJob::raw("k", "").step("use").input("login", "app:****@db\n[... secret masked ...]");
+    let tester = Tester::raw(runner.send_inputs());
+    let outcome = tokio::select! {
+        (outcome, _) = tester.run_with_output(job) => outcome,
+        _ = listener.accept() => panic!("the service was called"),
+    };
+    assert!(outcome.error.contains("step login held a secret and was masked"), "{outcome:?}");
+}
+
+#[tokio::test]
 async fn step_receives_its_position_and_inputs() {
     let job = TestJob::raw("k", "the payload").step("sum").shard(1, 4).input("count", "7");
     let (request, outcome, _) = call_step(job, "}\n", r#"{"result": "done"}"#).await;

@@ -42,7 +42,7 @@ struct KeyedItem<'a> {
 pub(super) async fn inputs_body(context: &JobContext) -> JobResult<Bytes> {
     let (mut body, mut inputs) = (String::new(), context.inputs());
     while let Some(input) = inputs.next().await? {
-        body.push_str(&input.json_line());
+        body.push_str(&input.json_line().map_err(|masked| JobError::fail(masked.to_string()))?);
         if body.len() > BODY_BYTES_MAX {
             return Err(JobError::fail(format!(
                 "the inputs exceed {BODY_BYTES_MAX} bytes; make the predecessors return smaller results"

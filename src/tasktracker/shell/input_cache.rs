@@ -91,7 +91,7 @@ async fn download(path: &str, mut inputs: Inputs) -> JobResult {
     let file = tokio::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).await?;
     let mut file = BufWriter::with_capacity(BUFFER_BYTES, file);
     while let Some(input) = inputs.next().await? {
-        file.write_all(input.json_line().as_bytes()).await?;
+        file.write_all(input.json_line()?.as_bytes()).await?;
     }
     Ok(file.flush().await?)
 }
@@ -198,6 +198,7 @@ mod tests {
     use std::sync::atomic::Ordering;
 
     use futures_util::future::join_all;
+    use raftsman_domain::Outcome;
     use raftsman_protocol::pb;
 
     use super::*;
@@ -214,12 +215,15 @@ mod tests {
     }
 
     async fn run(link: &Arc<WorkflowLink>, parent: &str, script: &str) -> String {
+        String::from_utf8_lossy(&try_run(link, parent, script).await.unwrap()).trim().to_owned()
+    }
+
+    async fn try_run(link: &Arc<WorkflowLink>, parent: &str, script: &str) -> JobResult<bytes::Bytes> {
         let (mut context, _, _) = crate::tests::context();
         context.link = Arc::clone(link);
         Arc::make_mut(&mut context.push).parent =
             Some(pb::Parent { run_id: parent.into(), step: "load".into(), ..pb::Parent::default() });
-        let result = ShellRunner::script_from_payload().run(context, script.to_owned().into()).await;
-        String::from_utf8_lossy(&result.unwrap()).trim().to_owned()
+        ShellRunner::script_from_payload().run(context, script.to_owned().into()).await
     }
 
     #[tokio::test]
@@ -250,6 +254,24 @@ mod tests {
             expected,
             "after a cleanup of the temporary directory"
         );
+    }
+
+    #[tokio::test]
+    async fn masked_result_fails_only_a_script_that_reads_its_inputs() {
+        for count in [1, INPUTS] {
+            let mut inputs =
+                Vec::from_iter((0..count).map(|index| pb::Input { index, ..pb::Input::default() }));
+            inputs.last_mut().unwrap().result = Outcome::mark_as_masked(b"app:****@db".to_vec());
+            let link = WorkflowLink::in_memory("w1", Arc::new(InMemory { inputs, ..InMemory::default() }));
+            assert_eq!(run(&link, "6.0/0", "echo unlocked").await, "unlocked");
+            for (script, expected) in [
+                ("#!/bin/sh\ncat \"$RAFTSMAN_INPUTS\"; echo done", "held a secret and was masked"),
+                (r#"cat "$(printenv RAFTSMAN_IN""PUTS)""#, "withheld-because-a-result-held-a-secret"),
+            ] {
+                let error = try_run(&link, "6.0/0", script).await.unwrap_err();
+                assert!(format!("{error:#}").contains(expected), "{error:#}");
+            }
+        }
     }
 
     #[tokio::test]

@@ -225,7 +225,7 @@ impl ShellRunner {
             None => format!("cannot run {}", program.program),
         };
         let marker = RunMarker::create(context.tasktracker());
-        let workflow_files = WorkflowFiles::prepare(marker.directory(), &context).await?;
+        let workflow_files = WorkflowFiles::prepare(marker.directory(), &context, script).await?;
         environment.extend(workflow_files.variables());
         environment.extend(self.search_path.clone().map(|path| ("PATH".to_owned(), path)));
         let (streams, files) = Streams::open().context("cannot open pipes")?;

@@ -13,7 +13,7 @@ use raftsman_domain::workflow::limits::EMIT_BYTES_MAX;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
 use super::input_cache::{BorrowedCopy, write_inputs};
-use crate::workflow::{STEP_TEXT_BYTES_MAX, return_step_text};
+use crate::workflow::{MaskedInput, STEP_TEXT_BYTES_MAX, return_step_text};
 use crate::{JobContext, JobError, JobResult, StepParser};
 
 const ITEMS: &str = "RAFTSMAN_ITEMS";
@@ -43,13 +43,27 @@ pub(super) struct WrittenFiles {
 
 impl WorkflowFiles {
     /// Chooses the paths and, if the job is a step, writes its inputs.
-    pub(super) async fn prepare(directory: &str, context: &JobContext) -> JobResult<WorkflowFiles> {
+    ///
+    /// A masked result among them fails a script that names the variable. Any other script runs, because most never read
+    /// their inputs, and gets a path that does not exist.
+    pub(super) async fn prepare(
+        directory: &str,
+        context: &JobContext,
+        script: &[u8],
+    ) -> JobResult<WorkflowFiles> {
         let (mut inputs, mut borrowed_inputs) = ("/dev/null".to_owned(), None);
         if context.step().is_some() {
             inputs = format!("{directory}/inputs");
-            borrowed_inputs = Box::pin(write_inputs(&inputs, context))
-                .await
-                .with_context(|| format!("cannot write ${INPUTS}"))?;
+            match Box::pin(write_inputs(&inputs, context)).await {
+                Ok(borrowed) => borrowed_inputs = borrowed,
+                Err(error) if !error.is::<MaskedInput>() => {
+                    return Err(error.context(format!("cannot write ${INPUTS}")));
+                }
+                Err(masked) if String::from_utf8_lossy(script).contains(INPUTS) => {
+                    return Err(JobError::fail(format!("the script reads ${INPUTS}, but {masked}")));
+                }
+                Err(_) => inputs.push_str("-withheld-because-a-result-held-a-secret"),
+            }
         }
         Ok(WorkflowFiles {
             items: format!("{directory}/items"),

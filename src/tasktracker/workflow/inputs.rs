@@ -70,7 +70,10 @@ impl Input {
 
     /// Returns the line that scripts and HTTP services receive for this input, including its line feed.
     #[cfg(feature = "cli")]
-    pub(crate) fn json_line(&self) -> String {
+    pub(crate) fn json_line(&self) -> Result<String, MaskedInput> {
+        if self.is_masked() {
+            return Err(MaskedInput { step: self.step.clone(), index: self.index });
+        }
         let mut line = serde_json::json!({
             "step": self.step,
             "index": self.index,
@@ -82,11 +85,20 @@ impl Input {
         if self.is_cut() {
             line["cut"] = true.into();
         }
-        if self.is_masked() {
-            line["masked"] = true.into();
-        }
-        format!("{line}\n")
+        Ok(format!("{line}\n"))
     }
+}
+
+/// A result that a script or an HTTP service must not receive, because it would take the asterisks for data.
+#[cfg(feature = "cli")]
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the result of child {index} of step {step} held a secret and was masked; read the secret from its param instead of \
+     passing it on"
+)]
+pub(crate) struct MaskedInput {
+    step: String,
+    index: u32,
 }
 
 impl From<pb::Input> for Input {

@@ -20,6 +20,8 @@ use serde::Serialize;
 
 use super::{JobContext, JobResult};
 
+#[cfg(feature = "cli")]
+pub(super) use inputs::MaskedInput;
 pub use inputs::{Input, Inputs};
 pub(super) use link::{InMemory, LinkError, WorkflowLink};
 pub(super) use output::OutputSlot;
