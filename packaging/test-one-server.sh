@@ -2,8 +2,8 @@
 # Usage: test-one-server.sh ROOT PACKAGE.deb
 #
 # Runs the shell blocks of the page "Replace cron on one server" as they are written, on a server whose cron runs test.crontab. It checks
-# that the lines have the same effects after the switch, that a failure reaches the alarm target, that a restart of the worker and a
-# tolerated outage stop no command, and that the growth to three servers loses no run. test.sh runs it in namespaces of its own.
+# that the lines have the same effects after the switch, that a failure reaches the alarm target, that a restart of the worker and an
+# outage stop no command, and that the growth to three servers loses no run. test.sh runs it in namespaces of its own.
 set -euo pipefail
 root=$1
 package=$2
@@ -108,22 +108,12 @@ until_true test -e survived
 CHECK
 }
 
-# It uses the settings of the page, and then removes them, because the servers that join have the defaults.
 check_outage() {
-    local settings
-    # shellcheck disable=SC2016  # The backticks are Markdown.
-    settings=$(sed -n '/^```toml$/,/^```$/p' "$page" | grep -v '^```')
-    check "with the longer limit, a command outlasts an outage of the JobTracker" << CHECK
-sudo cp /etc/raftsman/raftsman.toml original.toml
-sudo tee -a /etc/raftsman/raftsman.toml << 'SETTINGS'
-$settings
-SETTINGS
-sudo systemctl restart raftsman-jobtracker
+    check "a command outlasts an outage of the JobTracker" << 'CHECK'
 raftsman job submit sh -g cron-n1 --task-id outage --at-most-once --payload 'touch ~/outage; until [ -e ~/back ]; do sleep 0.2; done'
 until_true test -e outage
 sudo systemctl stop raftsman-jobtracker
 sleep 12
-sudo cp original.toml /etc/raftsman/raftsman.toml
 sudo systemctl start raftsman-jobtracker
 touch back
 raftsman job wait --task-id outage -g cron-n1
