@@ -64,7 +64,7 @@ serviceMonitor:
 
 # Built-in TaskTrackers. Each entry creates one Deployment. With TLS, each entry also needs `tokenSecretName`, the name of a Secret whose
 # `token` key contains a token with the tasktracker role. For example:
-#   - {name: scripts, nodeGroup: default, replicas: 2, args: ["--runner", "shell", "--script-from-payload", "--kind", "sh"]}
+#   - {name: scripts, nodeGroup: default, replicas: 2, args: ["--runner", "shell", "--script-from-payload"]}
 #   - {name: orders, nodeGroup: trade, replicas: 2, args: ["--runner", "http", "--url", "http://orders/jobs"]}
 # Optional keys: replicas (default: 1), image, resources, env, extraVolumes, extraVolumeMounts, podAnnotations, podLabels,
 # serviceAccountName, automountServiceAccountToken (default: false) and terminationGracePeriodSeconds (default: --drain-timeout plus 15).

@@ -115,7 +115,7 @@ static DIFFERENCES: &[Difference] = &[
     },
     Difference {
         shapes: &[Shape::Backfill],
-        text: "The job's `need_feedback` is ignored. That of its steps applies.",
+        text: "The job's `need_feedback` applies only while the periodic job exists. That of its steps always applies.",
         rule: Rule::View(|view, job| view.feedback.retain(|(kind, _), _| *kind != job.kind)),
     },
     Difference {
