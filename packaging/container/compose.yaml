@@ -45,7 +45,7 @@ services:
   tasktracker:
     image: ${RAFTSMAN_IMAGE:-raftsman}
     command: ["tasktracker", "run", "--addr", "n1:5870,n2:5870,n3:5870", "-g", "default", "--runner", "shell", "--script-from-payload",
-      "--kind", "sh", "--data-dir", "/var/lib/raftsman"]
+      "--data-dir", "/var/lib/raftsman"]
     restart: unless-stopped
     stop_grace_period: 40s
     healthcheck: {disable: true}

@@ -49,8 +49,6 @@ def main(raftsman):
     for words in started:
         # Help is given only after flags that there are.
         run(raftsman, *words, "--help")
-        if "--script-from-payload" in words and "--kind" not in words:
-            sys.exit(f"{words}\nThe payload of a job of any kind would run as a script; give --kind.")
     if not started and "--no-tasktracker" not in sys.argv:
         sys.exit("no container is a TaskTracker")
 
