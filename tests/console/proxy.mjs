@@ -24,6 +24,8 @@ async function behindProxy() {
       return answer.writeHead(502, { 'content-type': 'text/html' }).end('<html><h1>502 Bad Gateway</h1></html>')
     }
     const passed = request(url + asked.url.slice(PREFIX.length), { method: asked.method, headers: asked.headers, agent: false }, (told) => {
+      // The browser may have left the page meanwhile.
+      if (answer.destroyed) return told.destroy()
       answer.writeHead(told.statusCode, told.headers).flushHeaders()
       pipeline(told, answer, () => {})
     })
