@@ -21,6 +21,8 @@ pub(super) async fn backfill_runs_beside_the_schedule_and_resumes(scenario: &Sce
     let _tracker = scenario.tracker("w1");
     let close = work("close").param("hold_from", date(FINISHED).to_string());
     let submit = scenario.client.submit_workflow([close, work("report").after("close")]);
+    // Otherwise the scheduled run would wait for the held days.
+    let submit = submit.rely_on_previous_cycle(false);
     let nightly = submit.cron("0 0 2 * * ?", "UTC").await.expect("the workflow is accepted");
     let request = pb::BackfillRequest {
         target: Some(pb::backfill_request::Target::JobId(nightly.id().into())),
