@@ -11,8 +11,13 @@ EXIT_CODES = {"EXECUTE_SUCCESS": 0, "EXECUTE_FAILED": 65, "EXECUTE_LATER": 75}
 
 
 def read_inputs() -> dict[str, object]:
-    with open(os.environ["RAFTSMAN_INPUTS"], "rb") as file:
-        inputs = [json.loads(line) for line in file]
+    try:
+        with open(os.environ["RAFTSMAN_INPUTS"], "rb") as file:
+            inputs = [json.loads(line) for line in file]
+    except FileNotFoundError:
+        return {"error": {"message": "the inputs are withheld, because a secret was masked in one"}}
+    if states := [one["state"] for one in inputs if one["state"] != "SUCCEEDED"]:
+        return {"error": {"message": f"an input has the state {states[0]}"}}
     if any(one.get("cut") for one in inputs):
         return {"error": {"message": "an input is marked as truncated"}}
     return {"inputs": [{"step": one["step"], "result_base64": b64encode(one["result"].encode()).decode()} for one in inputs]}

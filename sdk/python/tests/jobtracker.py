@@ -212,7 +212,7 @@ class Leader:
         }
 
     def _report(self, report: dict[str, Any]) -> Any:
-        self.progress += report["progress"]
+        self.progress += report.get("progress", [])
         for log in report["logs"]:
             self.lines += [{"execution": log["execution"], **line} for line in log["lines"]]
         return {"logs": [{"execution": log["execution"], "up_to": str(log["lines"][-1]["number"])} for log in report["logs"]]}

@@ -146,7 +146,8 @@ UNIVERSAL = {
 
 @pytest.mark.parametrize("name", USES)
 def test_both_clients_send_the_same_requests_and_return_the_same_values(name: str) -> None:
-    assert USES[name].keys() == calls(getattr(raftsman, name)).keys() - {"job", "gates", "group", "calendars", "listen", "close"}
+    without_requests = {"job", "gates", "group", "calendars", "listen", "close", "outbox_json"}
+    assert USES[name].keys() == calls(getattr(raftsman, name)).keys() - without_requests
     seen: list[Any] = []
 
     def respond(request: Request) -> Any:
