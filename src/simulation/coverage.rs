@@ -83,6 +83,8 @@ rare! {
     FeedbackAcked: 10_000 per mille, "acknowledged feedback";
     BizLines: 5_000 per mille, "entries with business log lines";
     Checks: 5_000 per mille, "checks of all tables";
+    // Only the full cluster has bulk cancels.
+    CancelledInBulk: 0 per mille, "jobs that a bulk cancel stopped";
     // Only the seeds of workflows reach the following events. Their test requires each of them.
     ChildExecutions: 0 per mille, "executions of children";
     NestedChildren: 0 per mille, "executions of children of nested workflows";

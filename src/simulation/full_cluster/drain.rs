@@ -151,6 +151,7 @@ impl World {
     fn finish_remaining_jobs(&mut self) {
         if self.clients.open.is_empty() {
             self.undrain_remaining_trackers();
+            self.resume_pauses_without_end();
             self.requests().release_waiting_work();
             self.periodic_jobs().into_iter().for_each(|job| self.cancel(JobRef::Id(job)));
         }

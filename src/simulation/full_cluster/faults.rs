@@ -166,6 +166,12 @@ impl World {
                 self.drain_tracker(tracker, then);
                 self.schedule_heal(number, 0, duration);
             }
+            FaultKind::Pause(target) => {
+                self.pause(target, None);
+                self.schedule_heal(number, 0, duration);
+            }
+            FaultKind::TimedPause(target) => self.pause(target, Some(duration)),
+            FaultKind::BulkCancel => self.cancel_in_bulk(),
             FaultKind::Snapshot(host) => {
                 self.covered("requested snapshots");
                 if let Some(up) = &self.hosts[host].up {
@@ -216,6 +222,7 @@ impl World {
             }
             // After the fault phase, `undrain_remaining_trackers` first requires the requested exits.
             FaultKind::TrackerDrain(tracker, _) if !self.healing => self.undrain_tracker(tracker),
+            FaultKind::Pause(target) => self.resume(target),
             FaultKind::Crash(..)
             | FaultKind::Blackout
             | FaultKind::Freeze(_)
@@ -229,6 +236,8 @@ impl World {
             | FaultKind::TrackerCutOff(_)
             | FaultKind::TrackerDeploy(_)
             | FaultKind::TrackerDrain(..)
+            | FaultKind::TimedPause(_)
+            | FaultKind::BulkCancel
             | FaultKind::Snapshot(_) => {}
         }
     }

@@ -15,6 +15,7 @@ mod drain;
 mod environment;
 mod faults;
 mod host;
+mod incidents;
 mod liveness;
 mod minimise;
 mod net;

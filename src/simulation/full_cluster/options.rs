@@ -12,10 +12,12 @@ use raftsman_raft::RaftConfig;
 use raftsman_storage::FlushPolicy;
 use raftsman_storage::simulated_disk::{Crash, DiskBehavior, HANGS};
 
+use super::super::jobs::GROUPS;
 use super::super::level_plan::LevelPlan;
 use super::super::rng::Rng;
 use super::super::tracker::{Ms, RECLAIM_AFTER, Timers};
 use super::super::workload::WorkloadKind;
+use super::incidents::PauseTarget;
 use super::net::NetworkPath;
 use super::scenario::{FREE_MIN_PERCENT, Scenario, ScenarioKind, delayed_disk};
 use super::tracker_drains::AfterDrain;
@@ -102,6 +104,11 @@ pub(super) enum FaultKind {
     TrackerDeploy(usize),
     /// An operator drains a TaskTracker, and undrains it when the fault ends.
     TrackerDrain(usize, AfterDrain),
+    /// An operator pauses dispatch, and resumes it when the fault ends.
+    Pause(PauseTarget),
+    /// An operator pauses dispatch for the fault's duration, and the cluster resumes it.
+    TimedPause(PauseTarget),
+    BulkCancel,
     Snapshot(usize),
 }
 
@@ -123,6 +130,9 @@ const PARTIAL_FAILURES_EVERY: u64 = 8;
 /// the drains has them, and the drains have their own random numbers, so the other faults of every seed are the same without them.
 const DRAINS_REMAINDERS: [u64; 2] = [0, 8];
 const DRAINS_MODULUS: u64 = 9;
+/// The same for pauses and bulk cancels.
+const INCIDENTS_REMAINDERS: [u64; 3] = [8, 9, 10];
+const INCIDENTS_MODULUS: u64 = 11;
 /// The SDK's default timers. The short ones would expire before a slow disk commits a session.
 const SDK_TIMERS: Timers =
     Timers { heartbeat: 1_000, stop_working_after: 7_000, welcome_timeout: 5_000, silence_max: 3_000 };
@@ -163,6 +173,9 @@ impl Options {
         }
         if DRAINS_REMAINDERS.contains(&(seed % DRAINS_MODULUS)) {
             faults.extend(draw_drains(seed, fault_phase, trackers));
+        }
+        if INCIDENTS_REMAINDERS.contains(&(seed % INCIDENTS_MODULUS)) {
+            faults.extend(draw_incidents(seed, fault_phase));
         }
         let path = NetworkPath { delay, ..NetworkPath::GOOD };
         let workload = *rng.pick(&WORKLOADS);
@@ -296,6 +309,20 @@ fn draw_drains(seed: u64, fault_phase: Ms, trackers: usize) -> Vec<Fault> {
             _ => (FaultKind::TrackerDrain(tracker, AfterDrain::Exits), 10_000),
         };
         faults.push(Fault { at, duration: rng.between(1, longest), kind });
+        at += rng.between(300, 3_000);
+    }
+    faults
+}
+
+/// Draws pauses, which often overlap, and bulk cancels.
+fn draw_incidents(seed: u64, fault_phase: Ms) -> Vec<Fault> {
+    let rng = &mut Rng::new(seed ^ 0x7061_7573_6573_0000);
+    let (mut faults, mut at) = (Vec::new(), 3_000);
+    while at < fault_phase {
+        let target =
+            if rng.percent(30) { PauseTarget::Cluster } else { PauseTarget::Group(rng.below(GROUPS.len())) };
+        let kinds = [FaultKind::Pause(target), FaultKind::TimedPause(target), FaultKind::BulkCancel];
+        faults.push(Fault { at, duration: rng.between(1, 4_000), kind: rng.pick(&kinds).clone() });
         at += rng.between(300, 3_000);
     }
     faults

@@ -52,6 +52,9 @@ impl History {
         }
         self.check_not_cancelled(*run)?;
         self.check_not_suspended(*run)?;
+        if self.pauses.is_paused(&push.spec.node_group, self.now) {
+            return Err(format!("run {run} was dispatched while its node group is paused"));
+        }
         if push.spec.is_workflow() {
             return Err(format!("run {run} was dispatched although it is a workflow"));
         }

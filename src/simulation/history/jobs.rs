@@ -152,6 +152,18 @@ impl History {
         }
     }
 
+    /// Each job that a bulk cancel has stopped must meet the guarantees of a cancel that returns CANCELLED.
+    pub(super) fn cancelled_in_bulk(&mut self, jobs: &[JobId], reply: &Reply) -> Result<(), CheckFailure> {
+        let Reply::JobsCancelled(are_cancelled) = reply else {
+            return Err(format!("a bulk cancel returned {reply:?}"));
+        };
+        for (job, _) in jobs.iter().zip(are_cancelled).filter(|(_, is_cancelled)| **is_cancelled) {
+            self.count_event(RareEvent::CancelledInBulk);
+            self.cancel(&JobRef::Id(*job), &Reply::Cancelled(CancelReply::Cancelled(*job)))?;
+        }
+        Ok(())
+    }
+
     /// Checks that a one-shot job had no execution, except those that were returned before they started.
     fn check_never_dispatched(&mut self, job: JobId) -> Result<(), CheckFailure> {
         let only = self.jobs.get(&job).and_then(|revisions| match revisions.as_slice() {

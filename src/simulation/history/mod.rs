@@ -10,6 +10,7 @@ mod executions;
 mod jobs;
 mod operations;
 mod outputs;
+mod pauses;
 mod processes;
 mod workflows;
 
@@ -115,6 +116,7 @@ pub(super) struct History {
     identities: BTreeMap<(NodeGroup, Identity), SessionId>,
     /// The TaskTrackers that an operator has drained.
     pub(super) drained: BTreeSet<(NodeGroup, Identity)>,
+    pub(super) pauses: pauses::Pauses,
     quarantine_stall_max: Millis,
     replies: BTreeMap<RequestIdentity, Reply>,
     pub(super) jobs: BTreeMap<JobId, Vec<Revision>>,
@@ -190,6 +192,9 @@ impl History {
             (Command::FromOutbox(rows), reply) => self.command(&rows.inner, reply),
             (Command::Cancel(cancel), reply) if self.is_first(&cancel.request, reply)? => {
                 self.cancel(&cancel.job, reply)
+            }
+            (Command::CancelJobs(cancel), reply) if self.is_first(&cancel.request, reply)? => {
+                self.cancelled_in_bulk(&cancel.jobs, reply)
             }
             (Command::Terminate(terminate), reply) if self.is_first(&terminate.request, reply)? => {
                 self.terminate(terminate.run, reply)
@@ -305,6 +310,10 @@ impl History {
                         self.count_event(RareEvent::FeedbackAcked);
                     }
                 }
+                Ok(())
+            }
+            (_, Reply::Changed(_)) => {
+                self.pauses.record(command);
                 Ok(())
             }
             (_, _) => Ok(()),
