@@ -48,8 +48,8 @@ pub(super) use sync_record::SyncedPosition;
 /// The size limit of one read for replication or `apply`, in encoded bytes. A single larger entry is still
 /// returned.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// The memory of the cache of recent entries. It holds about 40,000 typical jobs.
-const TAIL_BYTES_MAX: usize = 32 << 20;
+/// The memory of the cache of recent entries. It holds about 30,000 typical jobs.
+const TAIL_BYTES_MAX: usize = 24 << 20;
 // Entries that are not written yet can only be read from the cache, so it must hold the whole write queue.
 const _: () = assert!(QUEUE_BYTES_MAX <= TAIL_BYTES_MAX);
 
