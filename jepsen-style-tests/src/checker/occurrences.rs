@@ -175,11 +175,12 @@ fn periods<'a>(analysis: &'a Analysis<'_>, job_type: JobType) -> Vec<RevisionPer
                 .map(|suspension| (suspension.from.index, suspension.from.at));
             let ended = ended.into_iter().chain(suspended).min();
             let (to_index, to) = ended.unwrap_or((to_index, to));
+            // A resume can share its entry with the command that ends the period, which leaves no time for a plan.
             let resumed = job
                 .suspensions
                 .iter()
                 .filter_map(|suspension| suspension.to)
-                .filter(|position| position.index < to_index);
+                .filter(|position| position.index <= to_index);
             let resumed = resumed.map(|position| position.at).max().unwrap_or(i64::MIN);
             let (number, was_ended) = (i as u64 + 1, ended.is_some());
             periods.push(RevisionPeriod {
