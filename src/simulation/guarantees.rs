@@ -255,7 +255,8 @@ fn check_final_state(
         }
         (FinalState::Dead, Some(ExecutionEnd::Interrupted)) => {
             // A manual retry that a new revision cuts short returns to the dead queue.
-            let is_replaced_retry = is_sealed && history.manual_retries.contains_key(&run);
+            let is_replaced_retry = history.manual_retries.contains_key(&run)
+                && (is_sealed || was_replaced_since_its_start(history, run));
             !(row.extension.outcome_unknown || is_replaced_retry)
         }
         (FinalState::Dead, _) => true,
@@ -275,6 +276,14 @@ fn check_final_state(
     } else {
         Ok(())
     }
+}
+
+/// Whether the run's job got a new revision after its last dispatch. A pause lets that happen while an interrupted run waits.
+fn was_replaced_since_its_start(history: &History, run: RunId) -> bool {
+    let last = history.executions_by_run.get(&run).and_then(|executions| executions.last());
+    let newest = history.jobs.get(&run.job).and_then(|revisions| revisions.last());
+    last.zip(newest)
+        .is_some_and(|(last, newest)| newest.number > 1 && newest.from >= history.executions[last].since)
 }
 
 fn skipped(reason: SkipReason) -> RareEvent {

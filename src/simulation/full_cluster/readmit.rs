@@ -20,7 +20,10 @@ impl World {
     /// Fails if its directory cannot be removed.
     pub(super) fn wipe(&mut self, host: usize, duration: Ms) -> Result<(), CheckFailure> {
         let all_admitted = self.hosts.iter().all(|host| !host.needs_readmission);
-        if !all_admitted || !self.hosts[host].is_running() || self.hosts[host].id.is_none() {
+        // The leader lists a promoted node as a voter before that entry is committed.
+        let mut running = self.hosts.iter().filter_map(|host| host.up.as_ref());
+        let all_agree = running.all(|up| up.tracker.raft().metrics().learners.is_empty());
+        if !all_admitted || !all_agree || !self.hosts[host].is_running() || self.hosts[host].id.is_none() {
             return Ok(());
         }
         self.covered("wiped hosts");
