@@ -1,4 +1,4 @@
-//! What an operator does during an incident: pauses of one node group or of all, and bulk cancels.
+//! The actions of an operator during an incident: pauses of one node group or of all, and bulk cancels.
 //!
 //! `history` checks that a paused group gets no dispatch, even after a change of leader, and that a bulk cancel stops only jobs
 //! that have not started. After healing, only the pauses without an end are resumed, so the cluster drains only if it ends the
@@ -18,7 +18,7 @@ use crate::tracker::Ms;
 /// A bulk cancel names this many of the most recently submitted jobs.
 const CANCELLED_JOBS_MAX: usize = 40;
 
-/// What a pause holds back.
+/// The node groups that a pause holds back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PauseTarget {
     /// The node group with this index in [`GROUPS`].
