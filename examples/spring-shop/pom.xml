@@ -20,7 +20,7 @@
     <dependency>
       <groupId>io.github.raftsman</groupId>
       <artifactId>raftsman-spring-boot-starter</artifactId>
-      <version>0.2.0</version>
+      <version>0.3.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>

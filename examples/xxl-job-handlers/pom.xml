@@ -31,7 +31,7 @@
     <dependency>
       <groupId>io.github.raftsman</groupId>
       <artifactId>${raftsman.artifact}</artifactId>
-      <version>0.2.0</version>
+      <version>0.3.0</version>
     </dependency>
     <dependency>
       <groupId>com.xuxueli</groupId>

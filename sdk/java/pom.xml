@@ -5,7 +5,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.github.raftsman</groupId>
   <artifactId>raftsman-parent</artifactId>
-  <version>0.2.0</version>
+  <version>0.3.0</version>
   <packaging>pom</packaging>
   <name>Raftsman for Java</name>
   <description>Submit jobs to a Raftsman cluster and execute them.</description>

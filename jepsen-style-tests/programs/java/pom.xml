@@ -6,7 +6,7 @@
   <parent>
     <groupId>io.github.raftsman</groupId>
     <artifactId>raftsman-parent</artifactId>
-    <version>0.2.0</version>
+    <version>0.3.0</version>
     <relativePath>../../../sdk/java/pom.xml</relativePath>
   </parent>
   <artifactId>jst-programs</artifactId>

@@ -5,7 +5,7 @@
   <parent>
     <groupId>io.github.raftsman</groupId>
     <artifactId>raftsman-parent</artifactId>
-    <version>0.2.0</version>
+    <version>0.3.0</version>
   </parent>
   <artifactId>raftsman-spring-boot-starter</artifactId>
   <name>Raftsman for Spring Boot</name>
