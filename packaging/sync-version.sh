@@ -39,6 +39,7 @@ copy_to '/^raftsman[a-z-]* = [{] version/' Cargo.toml
 copy_to '/^name = "(raftsman[a-z-]*|jepsen-style-tests)"/,/^version/' Cargo.lock jepsen-style-tests/fuzz/Cargo.lock
 copy_to '/^version = /' jepsen-style-tests/fuzz/Cargo.toml sdk/python/pyproject.toml
 copy_to '/^  "version":/' sdk/typescript/package.json
+copy_to '/^ +"name": "raftsman",/,/"version":/' sdk/typescript/package-lock.json
 copy_to '/<artifactId>raftsman-parent</,/<version>/' sdk/java/pom.xml sdk/java/raftsman*/pom.xml jepsen-style-tests/programs/java/pom.xml
 # After the first release, the guide names the group of the repository's owner.
 copy_to '/<groupId>io.github./,/<version>/' sdk/java/README.md

@@ -5,44 +5,29 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-OPENAPI_TYPESCRIPT=7.13.0
-# openapi-typescript needs the compiler API of TypeScript 5, so it has its own directory.
-GENERATOR_TYPESCRIPT=5.9.3
 # The formatter wraps at 120 columns, but leaves templates and comments as they are.
 COLUMNS_MAX=160
-TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/console
 
-packages=()
-while read -r package; do packages+=("$package"); done < <(
-    node -p 'Object.entries(require("./console/package.json").devDependencies).map((entry) => entry.join("@")).join("\n")')
-
-# Usage: install_packages DIRECTORY PACKAGE...
-install_packages() {
-    local directory=$1
-    shift
-    [ "$(cat "$directory/installed" 2> /dev/null)" != "$*" ] || return 0
-    mkdir -p "$directory"
-    npm install --silent --no-audit --no-fund --no-save --prefix "$directory" "$@"
-    echo "$*" > "$directory/installed"
-}
+# shellcheck source=sdk/typescript/tools.sh
+. sdk/typescript/tools.sh
+# The console and the TypeScript SDK share one version of tsc and of Biome.
+tools=$(install_locked_packages sdk/typescript typescript-sdk)/.bin
+link_locked_packages console console
 
 biome() {
-    "$TOOLS/node_modules/.bin/biome" "$@" --config-path=scripts/lint/biome.json console/{app,components,pages,locales}
+    "$tools/biome" "$@" --config-path=scripts/lint/biome.json console/{app,components,pages,locales}
 }
 
-install_packages "$TOOLS" "${packages[@]}"
-# The link lets tsc and editors find the packages. It is not needed after `npm install` in console/.
-[ -d console/node_modules ] || ln -sfn "$TOOLS/node_modules" console/node_modules
 case "$*" in
     "") ;;
     --fix) biome format --write console/*.css; exit ;;
     *) echo "Usage: $0 [--fix]" >&2; exit 2 ;;
 esac
 
-install_packages "$TOOLS-api" "openapi-typescript@$OPENAPI_TYPESCRIPT" "typescript@$GENERATOR_TYPESCRIPT"
-"$TOOLS-api/node_modules/.bin/openapi-typescript" docs/openapi.json --output console/node_modules/openapi.d.ts > /dev/null
+generator=$(scripts/tools/node-env.sh openapi)/.bin/openapi-typescript
+"$generator" docs/openapi.json --output console/node_modules/openapi.d.ts > /dev/null
 
-"$TOOLS/node_modules/.bin/tsc" -p console
+"$tools/tsc" -p console
 # Biome's noExplicitAny does not read JSDoc. The pattern matches the word where a type can stand, and not in prose.
 if grep -rnE '([{<(,:|&[]|=>) *any *([]}>),|&[]|$)' console/{app,components,pages,locales}; then
     echo "These lines use the type any. Use a type of console/app/types.d.ts, or unknown." >&2

@@ -3,16 +3,14 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-VERSION=1.76.0
-
-buf=(npx --yes "@bufbuild/buf@$VERSION")
+buf=$(scripts/tools/node-env.sh buf)/.bin/buf
 
 if [[ ${1:-} == breaking ]]; then
     for release in tests/released/*/proto; do
-        "${buf[@]}" breaking proto --against "$release"
+        "$buf" breaking proto --against "$release"
         echo "buf breaking: no breaking change since $(basename "$(dirname "$release")")"
     done
 else
-    "${buf[@]}" lint
+    "$buf" lint
     echo "buf lint: ok"
 fi

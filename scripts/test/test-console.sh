@@ -5,13 +5,10 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-PLAYWRIGHT=1.66.1
-AXE=4.14.2
-OIDC_PROVIDER=9.17.0
 # Several times the duration of a run on two idle cores.
 MINUTES_MAX=30
 RAFTSMAN=$(realpath "${1:?pass the path of the raftsman binary}")
-RAFTSMAN_CONSOLE_TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/browser
+NGINX_DIRECTORY=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/browser-nginx
 # The headless shell needs half the CPU time of the whole browser, so it is preferred where this script can install it.
 CHROMIUM=${CHROMIUM:-$(command -v chromium-headless-shell || true)}
 if [ -z "$CHROMIUM" ] && ! { [ "$(id -u)" = 0 ] && grep -qx ID=debian /etc/os-release; }; then
@@ -30,15 +27,11 @@ if [ ${#missing[@]} -gt 0 ]; then
 fi
 
 # The package is only unpacked, because installing it would start a server on port 80.
-NGINX=$(PATH="$PATH:/usr/sbin" command -v nginx || echo "$RAFTSMAN_CONSOLE_TOOLS-nginx/usr/sbin/nginx")
-[ -x "$NGINX" ] || scripts/test/apt.sh unpack nginx "$RAFTSMAN_CONSOLE_TOOLS-nginx"
+NGINX=$(PATH="$PATH:/usr/sbin" command -v nginx || echo "$NGINX_DIRECTORY/usr/sbin/nginx")
+[ -x "$NGINX" ] || scripts/test/apt.sh unpack nginx "$NGINX_DIRECTORY"
 
-packages=("playwright-core@$PLAYWRIGHT" "axe-core@$AXE" "oidc-provider@$OIDC_PROVIDER")
-if [ "$(cat "$RAFTSMAN_CONSOLE_TOOLS/installed" 2> /dev/null)" != "${packages[*]}" ]; then
-    mkdir -p "$RAFTSMAN_CONSOLE_TOOLS"
-    npm install --silent --no-audit --no-fund --no-save --prefix "$RAFTSMAN_CONSOLE_TOOLS" "${packages[@]}"
-    echo "${packages[*]}" > "$RAFTSMAN_CONSOLE_TOOLS/installed"
-fi
+modules=$(scripts/tools/node-env.sh browser)
+RAFTSMAN_CONSOLE_TOOLS=$(dirname "$modules")
 
 export RAFTSMAN RAFTSMAN_CONSOLE_TOOLS CHROMIUM NGINX
 exec timeout --kill-after=10 "${MINUTES_MAX}m" node --test-reporter=spec --test-reporter-destination=stdout \

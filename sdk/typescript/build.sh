@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 # shellcheck source=sdk/typescript/tools.sh
 . ./tools.sh
-link_dev_dependencies
+link_locked_packages . typescript-sdk
 
 if [ "${1:-}" = package ]; then
     rm -rf dist

@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 # shellcheck source=sdk/typescript/tools.sh
 . ./tools.sh
-link_dev_dependencies
+link_locked_packages . typescript-sdk
 node_modules/.bin/tsc
 node_modules/.bin/biome check --error-on-warnings
 (cd ../../benches/sdk_peers/clients/typescript && "$OLDPWD/node_modules/.bin/biome" lint --error-on-warnings client.mjs)

@@ -1,26 +1,34 @@
 # shellcheck shell=bash
-# Functions that install pinned npm packages under RAFTSMAN_TOOLS. Source this file from the SDK's directory.
+# Functions that install npm packages from a lock file into RAFTSMAN_TOOLS. scripts/tools/node-env.sh uses them for the other tools.
+# They are in this folder because the SDK's package must also build in a copy of it.
 
-# Installs the packages in the arguments once, and prints the path of their node_modules.
-install_packages() {
-    local directory staging
-    directory="${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/typescript-sdk/$(echo "$*" | cksum | cut -d ' ' -f 1)"
-    if [ ! -d "$directory/node_modules" ]; then
-        mkdir -p "$directory"
-        staging=$(mktemp -d "$directory/staging.XXXXXX")
-        npm install --prefix "$staging" --global=false --dry-run=false --loglevel=error --no-audit --no-fund --ignore-scripts "$@" >&2 || return
-        # The rename is atomic, so a concurrent script never sees half an installation.
-        [ -d "$directory/node_modules" ] || mv "$staging/node_modules" "$directory/"
-        rm -rf "$staging"
-    fi
+# Usage: install_locked_packages PROJECT NAME
+#
+# Installs the packages of PROJECT/package-lock.json as the tool NAME, and prints the path of their node_modules.
+install_locked_packages() (
+    directory=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/node/$2
+    mkdir -p "$directory" || exit
+    exec 9> "$directory/lock"
+    # macOS has no flock, and needs none to build the package.
+    if command -v flock > /dev/null; then flock 9; fi
+    cp "$1/package.json" "$1/package-lock.json" "$directory" || exit
+    npm_install_in "$directory" || exit
     echo "$directory/node_modules"
+)
+
+# Usage: link_locked_packages PROJECT NAME
+#
+# Links PROJECT/node_modules to the tool NAME, for tsc and editors. A directory that `npm install` has created is updated instead.
+link_locked_packages() {
+    local modules
+    if [ -d "$1/node_modules" ] && [ ! -L "$1/node_modules" ]; then npm_install_in "$1"; return; fi
+    modules=$(install_locked_packages "$1" "$2") || return
+    [ "$(readlink "$1/node_modules")" = "$modules" ] || ln -sfn "$modules" "$1/node_modules"
 }
 
-# Links node_modules to the devDependencies of package.json. A directory that `npm install` has created is used as it is.
-link_dev_dependencies() {
-    local packages modules
-    if [ ! -L node_modules ] && [ node_modules/.package-lock.json -nt package.json ]; then return; fi
-    read -ra packages <<< "$(node -p 'Object.entries(require("./package.json").devDependencies).map((p) => p.join("@")).join(" ")')"
-    modules=$(install_packages "${packages[@]}") || return
-    [ "$(readlink node_modules)" = "$modules" ] || { rm -rf node_modules && ln -sfn "$modules" node_modules; }
-}
+# Unlike `npm ci`, this changes only what differs from the lock file, so other scripts can use the packages meanwhile.
+# The last three options override what an enclosing npm command, such as `npm pack --dry-run`, passes in the environment.
+npm_install_in() (
+    cd "$1" && npm install --no-save --prefer-offline --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error \
+        --include=dev --global=false --dry-run=false > /dev/null
+)
