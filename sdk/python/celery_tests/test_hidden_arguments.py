@@ -72,11 +72,12 @@ def test_only_the_caller_of_a_command_reads_its_reply(site):
     assert SECRET not in readable_text(site)
 
 
-def test_a_reply_to_a_caller_without_a_key_has_no_hidden_arguments(site, monkeypatch):
-    monkeypatch.setattr(_control, "_KEY_PARAM", "unknown")  # The previous release sends no key.
+def test_a_command_without_a_key_gets_no_reply(site, monkeypatch):
     site.worker()
     site.start_held(early, SECRET)
-    assert site.app.control.inspect(timeout=30).active()["w1@test"][0]["args"] == "(hidden)"
+    monkeypatch.setattr(_control, "_KEY_PARAM", "unknown")
+    assert site.app.control.inspect(timeout=30).active() is None
+    assert SECRET not in readable_text(site)
 
 
 @pytest.mark.parametrize("is_hidden", [pytest.param(True, marks=pytest.mark.quick), False])

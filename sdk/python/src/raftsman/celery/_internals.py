@@ -34,13 +34,13 @@ from celery.utils.time import maybe_iso8601, maybe_make_aware
 from celery.worker import state
 from kombu.transport import TRANSPORT_ALIASES
 
-#: The tests run on each minor release in this range.
+#: The tests run on the first and the last minor release of this range.
 VERSION_MIN, TESTED_VERSION_MAX = (5, 3), (5, 7)
 CONNECTION_STEP = "celery.worker.consumer.connection:Connection"
 
 _HOOKED_METHODS = {
     "celery.worker.consumer:Consumer": ("connect", "on_ready", "update_strategies", "reset_rate_limits"),
-    "celery.worker.request:Request": ("revoked", "reject", "on_timeout", "info", "_announce_revoked", "_context", "_payload"),
+    "celery.worker.request:Request": ("revoked", "reject", "on_timeout", "_announce_revoked", "_context", "_payload"),
 }
 _BACKEND_KINDS = {
     "celery.backends.redis.RedisBackend": "redis",
@@ -332,9 +332,6 @@ def finish_reading_results(consumer: Any) -> None:
 class TaskHooks(Protocol):
     """Follows one request."""
 
-    def hides_arguments(self) -> bool:
-        """Whether the description of the request must leave out its arguments."""
-
     def start(self, apply_async: Callable[..., Any], trace: Any, args: Any, **options: Any) -> Any:
         """Replaces the pool's `apply_async`."""
 
@@ -439,10 +436,6 @@ def _with_hooks(base: Any, pool: Any, on_request: Callable[[WorkerRequest], Task
                 # The signal handler of a cold shutdown runs within the task, which Celery would fail with NotImplementedError.
                 raise WorkerTerminate(1)
             super().cancel(*arguments, **options)
-
-        def info(self, *arguments: Any, **options: Any) -> Any:
-            hidden = {"args": "(hidden)", "kwargs": "(hidden)"} if self.raftsman_hooks.hides_arguments() else {}
-            return {**super().info(*arguments, **options), **hidden}
 
         def revoked(self) -> bool:
             return self.raftsman_hooks.may_be_revoked() and bool(super().revoked())

@@ -39,8 +39,6 @@ _REPLY_POLL = "50ms"
 #: For how many seconds a starting worker tries to greet the others.
 _HELLO_TIMEOUT = 3.0
 _KEY_PARAM = "celery.reply_key"
-#: The first byte of a Fernet token. The callers and the workers of the previous release use no key.
-_ENCRYPTED = b"\x80"
 
 # kombu sends a command or a reply in the same thread as the related call, but on another connection.
 _sent: contextvars.ContextVar[Replies | None] = contextvars.ContextVar("raftsman_command", default=None)
@@ -112,8 +110,7 @@ class Replies:
         while True:
             while self._unread:
                 if data := decode_field(self._cluster.call(get("jobs", self._unread.pop(), "result"))["run"], "result"):
-                    if data.startswith(_ENCRYPTED):
-                        data = Fernet(self._key).decrypt(base64.urlsafe_b64encode(data))
+                    data = Fernet(self._key).decrypt(base64.urlsafe_b64encode(data))
                     envelope, _, body = zlib.decompress(data).partition(b"\n")
                     return {**json.loads(envelope), "body": body, "properties": {"delivery_tag": None}}
             if self._is_complete or time.monotonic() >= deadline:
@@ -145,15 +142,11 @@ def capture_reply(push: dict[str, Any], on_end: Callable[[bytes], None]) -> Iter
         on_end(reply.data)
 
 
-def is_reply_readable() -> bool:
-    """Whether this thread is handling a command without a key."""
-    reply = _outgoing.get()
-    return reply is not None and not reply.key
-
-
 def send_reply(app: Celery, message: Message) -> None:
     """Replaces a reply that exceeds the size of a result by an error, in the form of Celery's own."""
-    if (reply := _outgoing.get()) is None:
+    reply = _outgoing.get()
+    # Every reader could see the reply to a command that has no key.
+    if reply is None or not reply.key:
         return
     reply.data = _encode_reply(message, reply.key)
     if len(reply.data) > RESULT_BYTES_MAX:
@@ -162,9 +155,9 @@ def send_reply(app: Celery, message: Message) -> None:
         reply.data = _encode_reply({**message, "body": serialization.dumps(errors, app.conf.task_serializer)[2]}, reply.key)
 
 
-def _encode_reply(message: Message, key: str | None) -> bytes:
+def _encode_reply(message: Message, key: str) -> bytes:
     data = zlib.compress(json.dumps({**message, "body": None, "properties": None}).encode() + b"\n" + body_bytes(message))
-    return base64.urlsafe_b64decode(Fernet(key).encrypt(data)) if key else data
+    return base64.urlsafe_b64decode(Fernet(key).encrypt(data))
 
 
 def _decode_own(message: Message) -> dict[str, Any]:

@@ -17,7 +17,7 @@ from celery.exceptions import Ignore, Reject, Retry, Terminated, WorkerShutdown,
 from ..._api._operation import get
 from ..._runtime._execution import StopCause
 from .._apps import is_raftsman_url
-from .._broker import _control, _queues
+from .._broker import _queues
 from .._broker._inbox import Inbox
 from .._broker._session import RETRY_ORIGIN, Delivery
 from .._caller import calling_with
@@ -133,10 +133,6 @@ class TaskRun:
                 delivery.give_back()
         self._request.remove_from_worker()
         return False
-
-    def hides_arguments(self) -> bool:
-        """The cluster stores the replies to `inspect`."""
-        return self._is_hidden and _control.is_reply_readable()
 
     def may_be_revoked(self) -> bool:
         """Another worker may have a task that was given back, so it must not expire here. `start` drops it."""
