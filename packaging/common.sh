@@ -12,7 +12,6 @@ SYMBOL_VERSIONS_MAX=("GLIBC_$OLDEST_GLIBC" "GCC_$OLDEST_GCC.0" GLIBCXX_3.4.29 CX
 # The owner in the repository's address until set-owner.sh replaces it. No account can have this name.
 export OWNER_PLACEHOLDER=UNSET_OWNER
 TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}
-PYTHON_PACKAGES=(auditwheel==6.8.2 flit_core==4.2.0 twine==7.0.0 wheel==0.48.0)
 HELM=4.2.0
 export PIP_DISABLE_PIP_VERSION_CHECK=1
 
@@ -53,15 +52,11 @@ add_license_to_jars() {
     for pom in "$1"/raftsman*/pom.xml; do install -D -m 644 -t "${pom%/*}/src/main/resources/META-INF" "$REPOSITORY/LICENSE"; done
 }
 
-# Installs the Python packaging tools once, and puts them on the PATH.
+# Puts the Python packaging tools on the PATH.
 use_python_tools() {
-    local folder=$TOOLS/release
-    if [ "$(cat "$folder/installed" 2> /dev/null)" != "${PYTHON_PACKAGES[*]}" ]; then
-        python3 -m venv --clear "$folder"
-        "$folder/bin/pip" install --quiet "${PYTHON_PACKAGES[@]}"
-        echo "${PYTHON_PACKAGES[*]}" > "$folder/installed"
-    fi
-    PATH=$folder/bin:$PATH
+    local environment
+    environment=$("$REPOSITORY/scripts/tools/python-env.sh" packaging) || fail "cannot install the Python packaging tools"
+    PATH=$environment/bin:$PATH
 }
 
 # Installs Helm once if the system has none, and puts it on the PATH.

@@ -9,18 +9,18 @@ set -euo pipefail
 [ $# = 1 ] || fail "usage: test-old-libraries.sh BINARY"
 binary=$(realpath "$1")
 
-PREFIX=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/glibc-$OLDEST_GLIBC-gcc-$OLDEST_GCC
+PREFIX=$TOOLS/glibc-$OLDEST_GLIBC-gcc-$OLDEST_GCC
 GLIBC=$PREFIX/$(uname -m)-conda-linux-gnu/sysroot/lib64
+PACKAGES=("sysroot_linux-$(uname -m | sed s/x86_//)=$OLDEST_GLIBC" "libstdcxx-ng=$OLDEST_GCC" "libgcc-ng=$OLDEST_GCC")
 # A job takes a few seconds, including the start of its cluster.
 JOB_SECONDS_MAX=120
 
 install_libraries() {
-    [ ! -e "$PREFIX/installed" ] || return 0
+    # micromamba records each package after it has linked its files.
+    [ "$(compgen -G "$PREFIX/conda-meta/*.json" | wc -l)" != ${#PACKAGES[@]} ] || return 0
     command -v micromamba > /dev/null || fail "micromamba is missing; it is needed to install glibc $OLDEST_GLIBC"
     rm -rf "$PREFIX"
-    micromamba create --yes --quiet --no-deps --prefix "$PREFIX" --override-channels --channel conda-forge \
-        "sysroot_linux-$(uname -m | sed s/x86_//)=$OLDEST_GLIBC" "libstdcxx-ng=$OLDEST_GCC" "libgcc-ng=$OLDEST_GCC"
-    touch "$PREFIX/installed"
+    micromamba create --yes --quiet --no-deps --prefix "$PREFIX" --override-channels --channel conda-forge "${PACKAGES[@]}"
 }
 
 # Makes a program load only the old libraries. LD_LIBRARY_PATH would also affect the shell that runs a job.

@@ -11,8 +11,7 @@ mkdir -p "$folder"
 cd "$folder"
 
 python() {
-    [ -x venv/bin/python ] || python3 -m venv venv
-    venv/bin/pip install --quiet --disable-pip-version-check 'celery[redis]==5.7.0' hiredis
+    "$here/../../scripts/tools/python-link.sh" peers venv
 }
 
 typescript() {

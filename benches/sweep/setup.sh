@@ -18,8 +18,7 @@ needs() {
 }
 
 celery() {
-    [ -x venv/bin/pip ] || python3 -m venv venv || { echo "Python cannot create a virtual environment"; exit $UNAVAILABLE; }
-    venv/bin/pip install --quiet --disable-pip-version-check celery==5.7.0 cryptography
+    "$here/../../scripts/tools/python-link.sh" celery venv
 }
 
 typescript() {

@@ -1,25 +1,20 @@
 #!/usr/bin/env bash
 # Installs the systems of the workflow comparison under RAFTSMAN_PEERS. It starts nothing, and changes nothing outside that folder
-# except the package managers' caches. It needs Linux and Python 3.15 or later; the servers also need micromamba and npm.
-# A failed installation is reported, and the benchmark then skips that system. Arguments select systems; the default is all.
+# except the tools directory and the package managers' caches. It needs Linux and Python 3.15 or later; the servers also need micromamba
+# and npm. A failed installation is reported, and the benchmark then skips that system. Arguments select the servers; the default is all.
 set -euo pipefail
 
 # installation.py looks in the same place.
 folder=${RAFTSMAN_PEERS:-$HOME/.cache/raftsman/peers}/python
 mkdir -p "$folder"
 folder=$(cd "$folder" && pwd)
-export SCARF_ANALYTICS=false DO_NOT_TRACK=1 PIP_DISABLE_PIP_VERSION_CHECK=1
+export SCARF_ANALYTICS=false DO_NOT_TRACK=1
 
 systems=" ${*:-celery dbos restate temporal} "
 omits() { [[ $systems != *" $1 "* ]]; }
 failed() { echo "could not install $1; the benchmark skips $2" >&2; }
-from_pypi() { "$folder/venv/bin/pip" install --quiet "$@"; }
 
-[ -x "$folder/venv/bin/python" ] || python3 -m venv "$folder/venv"
-omits celery || from_pypi 'celery[redis]==5.7.0' hiredis cryptography || failed "Celery from PyPI" Celery
-omits dbos || from_pypi dbos==3.9.0 || failed "DBOS from PyPI" DBOS
-omits restate || from_pypi 'restate-sdk[client,serve]==1.5.5' || failed "Restate's SDK from PyPI" Restate
-omits temporal || from_pypi temporalio==1.39.0 || failed "Temporal's SDK from PyPI" Temporal
+"$(dirname "$0")/../../scripts/tools/python-link.sh" peers "$folder/venv" || failed "the peers' packages from PyPI" "all peers"
 
 "$(dirname "$0")/../python_harness/install-servers.sh"
 omits temporal || [ -x "$folder/conda/bin/temporal" ] ||

@@ -1,22 +1,31 @@
 #!/usr/bin/env bash
-# Checks the types of the Python test kit and of the programs that use it. Each SDK's lint.sh covers its own Python code.
+# Checks the types of all Python programs that no SDK's lint.sh covers. A new file is found once git tracks it.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-tools=$(sdk/conformance/venv.sh)
+tools=$(scripts/tools/python-env.sh lint)
 
-check() { MYPYPATH=tests "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary "$@"; }
+EXCLUDED=(
+    # The scripts sdk/*/lint.sh check these.
+    sdk examples/conformance examples/django-shop tests/examples
+    # What a release has stored is never changed.
+    'tests/released/*/inputs/*'
+    # These have no type annotations, or use packages that are not installed here.
+    examples/http-tasktracker monitoring tests/cli
+    tests/containers/{notes,settings}.py tests/monitoring tests/openapi/use_client.py
+)
 
-check tests/python_kit tests/containers/{api_server,init_process,overrides}.py tests/openapi/{fuzz,generate_client}.py
-check benches/realistic benches/sweep/{,suites/}*.py benches/{cron_lateness,outbox,sdk_peers}/*.py benches/{dns_failover,follow_log,health,http_calls,list_memory,stalls,unfit_leader,versions}.py
-MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary --ignore-missing-imports benches/sdk_peers/clients/python
-MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary benches/sweep/programs/python/program.py
-MYPYPATH=tests:sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary benches/checkpoints
-MYPYPATH=tests:benches "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary --ignore-missing-imports tests/http_calls
-MYPYPATH=tests:benches "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary --ignore-missing-imports tests/outbox
-check benches/idle_workers/run.py benches/python_harness
-check tests/released/*.py
-MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary tests/released/three-nodes/*.py
-check packaging/*.py packaging/rehearsal/*.py
-check scripts/docs/*.py
-MYPYPATH=sdk/python/src "$tools/mypy" --strict --cache-dir "$tools/../mypy" --no-error-summary jepsen-style-tests/programs/python
+# Programs in different folders use the same module names, so each folder or package is checked alone.
+declare -A files_by_folder
+while IFS= read -r file; do
+    folder=${file%/*}
+    while [[ -f $folder/__init__.py && -f ${folder%/*}/__init__.py ]]; do folder=${folder%/*}; done
+    files_by_folder[$folder]+=" $file"
+done < <(git ls-files -- '*.py' "${EXCLUDED[@]/#/:!}")
+
+status=0
+for folder in $(printf '%s\n' "${!files_by_folder[@]}" | sort); do
+    read -ra files <<< "${files_by_folder[$folder]}"
+    "$tools/bin/mypy" --config-file scripts/lint/mypy.ini --cache-dir "$tools/mypy-cache-programs" --no-error-summary "${files[@]}" || status=1
+done
+[ $status = 0 ] || exit 1
 echo "mypy: ok"

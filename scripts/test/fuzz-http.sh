@@ -5,12 +5,6 @@
 set -euo pipefail
 binary=$(readlink -f "${1:?say which binary}")
 seconds=${2:-180}
-tools=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}
-VERSION=4.32.5
-
-if [[ $("$tools/schemathesis/bin/schemathesis" --version 2> /dev/null) != *"$VERSION"* ]]; then
-    python3 -m venv "$tools/schemathesis"
-    "$tools/schemathesis/bin/pip" install --quiet "schemathesis==$VERSION"
-fi
 cd "$(dirname "$0")/../.."
-PYTHONPATH=tests exec "$tools/schemathesis/bin/python" -B tests/openapi/fuzz.py "$binary" "$seconds" ${SEED:+--seed "$SEED"}
+python=$(scripts/tools/python-env.sh openapi)/bin/python
+PYTHONPATH=tests exec "$python" -B tests/openapi/fuzz.py "$binary" "$seconds" ${SEED:+--seed "$SEED"}

@@ -19,12 +19,10 @@ case ${2:-all} in
     *) echo "test-examples: unknown application $2; $usage" >&2; exit 2 ;;
 esac
 cd "$(dirname "$0")/../.."
-# shellcheck source=sdk/python/django_tests/venv.sh
-. sdk/python/django_tests/venv.sh
 
 build_django() {
     cp -R examples/django-shop "$work"
-    install_sdk "$venv" sdk/python "$work/site"
+    sdk/python/install-package.sh "$work/site"
 }
 
 # The subshell ends the lock that cache.sh takes.
@@ -38,7 +36,7 @@ build_spring() (
     maven -f "$work/spring-shop/pom.xml" package
 )
 
-venv=$(newest_django_venv)
+venv=$(scripts/tools/python-env.sh sdk)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 for application in "${applications[@]}"; do

@@ -6,8 +6,6 @@
 # Debian provides the first two, which are the default. MySQL comes from conda-forge, and needs micromamba.
 set -euo pipefail
 
-PG8000=1.31.8
-PYMYSQL=1.2.4
 MYSQL=9.6.0
 
 usage="usage: test-outbox.sh RAFTSMAN [--faults] [postgres|mariadb|mysql...]"
@@ -24,12 +22,8 @@ fi
 cd "$(dirname "$0")/../.."
 
 tools=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}
-drivers=$tools/database-drivers-$PG8000-$PYMYSQL
-if [ ! -d "$drivers/pymysql" ]; then
-    python3 -m pip install --quiet --disable-pip-version-check --root-user-action ignore --target "$drivers" \
-        "pg8000==$PG8000" "PyMySQL==$PYMYSQL"
-fi
-export PYTHONPATH=benches:tests:$drivers PYTHONDONTWRITEBYTECODE=1
+python=$(scripts/tools/python-env.sh clients)/bin/python
+export PYTHONPATH=benches:tests PYTHONDONTWRITEBYTECODE=1
 
 for database; do
     case $database in
@@ -38,18 +32,18 @@ for database; do
             export PGBOUNCER=$tools/pgbouncer/usr/sbin/pgbouncer
             [ -x "$PGBOUNCER" ] || scripts/test/apt.sh unpack pgbouncer "$tools/pgbouncer"
             "$PGBOUNCER" --version > /dev/null 2>&1 || scripts/test/apt.sh install libevent-dev libc-ares-dev
-            scripts/test/with-postgres.sh python3 "$program" "$raftsman" postgres
+            scripts/test/with-postgres.sh "$python" "$program" "$raftsman" postgres
             ;;
         mariadb)
             [[ -x /usr/sbin/mariadbd && -x /usr/bin/my_print_defaults ]] ||
                 scripts/test/apt.sh install mariadb-server-core mariadb-client-core
-            python3 "$program" "$raftsman" mariadb
+            "$python" "$program" "$raftsman" mariadb
             ;;
         mysql)
             export MYSQLD=$tools/mysql-$MYSQL/bin/mysqld
             [ -x "$MYSQLD" ] || micromamba create --yes --quiet --prefix "$tools/mysql-$MYSQL" --override-channels \
                 --channel conda-forge "mysql-server=$MYSQL" || fail "cannot install MySQL from conda-forge with micromamba"
-            python3 "$program" "$raftsman" mysql
+            "$python" "$program" "$raftsman" mysql
             ;;
         *) fail "unknown database $database; $usage" ;;
     esac
