@@ -1,12 +1,9 @@
 # shellcheck shell=bash
-# Prepares a temporary folder, Redis and the environments for the Celery tests. Source it from this folder.
+# Prepares Redis and the SDK's package for the Celery tests, and changes to their folder. Source this file.
 
-# shellcheck source=sdk/python/django_tests/venv.sh
-. ../django_tests/venv.sh
-
-root=$(realpath ../../..)
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+# shellcheck source=sdk/python/check_support/setup.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../check_support/setup.sh"
+cd "$root/sdk/python/celery_tests" || exit
 
 # Debian's redis-server would start a service. Its program is a link to this one from redis-tools.
 if ! command -v redis-server > /dev/null; then
@@ -16,8 +13,6 @@ if ! command -v redis-server > /dev/null; then
 fi
 
 # The package is installed, because `celery raftsman` is an entry point.
-install_sdk "$(newest_django_venv)" .. "$work/site"
-export PYTHONPATH=$work/site:$root/tests:$root/sdk/conformance:$PWD
-# The tests start many processes, which would each compile Celery.
-export PYTHONPYCACHEPREFIX=$TOOLS/celery-bytecode
-unset PYTHONDONTWRITEBYTECODE "${!CELERY_@}"
+../install-package.sh "$work/site"
+PYTHONPATH=$work/site:$root/tests:$root/sdk/conformance:$PWD:$PYTHONPATH
+unset "${!CELERY_@}"

@@ -1,34 +1,26 @@
 #!/usr/bin/env bash
-# Tests the Django integration from the built package, with Django 5.2 and 6, against one cluster and one PostgreSQL server.
-# RAFTSMAN_BINARY names the raftsman to test with. DJANGO_VERSIONS selects versions, and arguments are passed to pytest.
+# Tests the Django integration from the built package, against one cluster and one PostgreSQL server. RAFTSMAN_BINARY names the
+# raftsman to test with. DJANGO_VERSIONS is `newest`, `oldest` or, by default, both. Arguments are passed to pytest.
 # Writes nothing into the checkout.
 set -euo pipefail
-RAFTSMAN_BINARY=$(command -v "${RAFTSMAN_BINARY:-raftsman}") || { echo "raftsman was not found; name it in RAFTSMAN_BINARY"; exit 1; }
-RAFTSMAN_BINARY=$(realpath "$RAFTSMAN_BINARY")
-export RAFTSMAN_BINARY
+# shellcheck source=sdk/python/check_support/setup.sh
+. "$(dirname "$0")/../check_support/setup.sh"
 cd "$(dirname "$0")"
-# shellcheck source=sdk/python/django_tests/venv.sh
-. ./venv.sh
 
-builder=$(newest_django_venv)
 environments=()
-for version in ${DJANGO_VERSIONS:-5.2 6}; do
+for version in ${DJANGO_VERSIONS:-newest oldest}; do
     case $version in
-        5.2) environments+=("$(make_venv django-5.2 "${PYTEST[@]}" django==5.2.20 django-tasks==0.12.0)") ;;
-        6) environments+=("$builder") ;;
-        *) echo "invalid version $version in DJANGO_VERSIONS; use 5.2 or 6"; exit 1 ;;
+        newest) environments+=("$(python_env sdk)") ;;
+        oldest) environments+=("$(python_env django-oldest)") ;;
+        *) echo "invalid version $version in DJANGO_VERSIONS; use newest or oldest" >&2; exit 2 ;;
     esac
 done
 
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-install_sdk "$builder" .. "$work/site"
+../install-package.sh "$work/site"
 cp -R . "$work/tests"
-cp -R ../docs/django.md ../../../docs/guides/import-into-postgresql.md ../../../examples/django-shop "$work/tests"
-cp -R ../../../tests/python_kit "$work/site"
-with_postgres=$(realpath ../../../scripts/test/with-postgres.sh)
+cp -R ../docs/django.md "$root/docs/guides/import-into-postgresql.md" "$root/examples/django-shop" "$work/tests"
+cp -R "$root/tests/python_kit" "$work/site"
 cd "$work/tests"
-# Importing Django without cached bytecode takes seconds, and the tests start many processes.
-unset PYTHONDONTWRITEBYTECODE
-PYTHONPATH=$work/site:$work/tests/project "$with_postgres" "$builder/bin/python" run_suites.py "${environments[@]}" -- "$@"
+PYTHONPATH=$work/site:$work/tests/project:$PYTHONPATH "$root/scripts/test/with-postgres.sh" \
+    "${environments[0]}/bin/python" run_suites.py "${environments[@]}" -- -p forbid_skips "$@"
 echo "Django integration: ok"

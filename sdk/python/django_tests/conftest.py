@@ -15,9 +15,9 @@ assert os.environ.get("RAFTSMAN_ADDR") and os.environ.get("DATABASE_URL"), "run 
 os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
 django.setup()
 
-# The example application is written for Django 6.1, and only that environment has its requirements.
+# The example application is written for Django 6.1 or later, and only the newest environment has its requirements.
 # The import does not use Django, so one environment is enough.
-collect_ignore = [] if django.VERSION[:2] == (6, 1) else ["test_example.py", "test_import_guide.py"]
+collect_ignore = [] if django.VERSION >= (6, 1) else ["test_example.py", "test_import_guide.py"]
 
 
 @pytest.fixture(scope="session", autouse=True)
