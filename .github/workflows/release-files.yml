@@ -35,7 +35,7 @@ jobs:
       run:
         shell: bash
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The rehearsal pushes to a clone, which needs the history.
           fetch-depth: 0
@@ -49,7 +49,7 @@ jobs:
       - run: make rehearse BINARY=target/pgo/raftsman PARTS="$PARTS"
         env:
           PARTS: ${{ inputs.rehearse }}
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ inputs.artifact }}
           path: ${{ inputs.files }}

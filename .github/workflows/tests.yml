@@ -1,4 +1,4 @@
-# Runs the stages of .ci/run side by side. `make test-all` holds the checks that they leave out.
+# Runs the stages of .ci/run and the four long checks side by side.
 name: Tests
 
 on:
@@ -26,11 +26,13 @@ jobs:
     outputs:
       commands: ${{ steps.list.outputs.commands }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - id: list
-        run: echo "commands=[$(.ci/run --list | sed 's|.*|".ci/run &", |' | tr -d '\n')\"make test-all\"]" >> "$GITHUB_OUTPUT"
+        run: |
+          { .ci/run --list | sed 's|^|.ci/run |'; printf 'make check-%s\n' sdks console faults packages; } |
+            jq --raw-input --null-input --raw-output '"commands=\([inputs])"' >> "$GITHUB_OUTPUT"
 
   test:
     name: ${{ matrix.command }}
@@ -47,9 +49,9 @@ jobs:
       options: --privileged --init
     timeout-minutes: 360
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
-          # The upgrade tests build the previous release from its commit.
+          # The release checks take the previous release from its commit.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup

@@ -14,10 +14,10 @@ runs:
         scripts/test/apt.sh install maven
         scripts/build/setup.sh --no-libraries
         rustup component add clippy rustfmt
-    - uses: actions/setup-node@v5
+    - uses: actions/setup-node@v7
       with:
         node-version: 26
-    - uses: actions/setup-go@v6
+    - uses: actions/setup-go@v7
       with:
         go-version: "1.27"
         cache: false
