@@ -239,7 +239,7 @@ def test_retries_fail_over_with_the_same_key_and_report_an_unknown_outcome() -> 
         assert asyncio.run(client.submit("k")).id == "42.0"
         assert len({server.next().headers["Idempotency-Key"] for server in (broken, working, broken, working)}) == 1
         with pytest.raises(OutcomeUnknown):
-            asyncio.run(AsyncJobClient(broken.address, request_timeout=1).submit("k"))
+            asyncio.run(AsyncJobClient(broken.address, request_timeout=3).submit("k"))
         with pytest.raises(ValueError, match="invalid request_id"):
             asyncio.run(client.submit("k", request_id="two\r\nlines"))
 

@@ -126,8 +126,10 @@ def test_no_retry_starts_just_before_the_deadline() -> None:
 def test_failures_map_to_exception_types_with_hints(
     response: Any, kind: type[RaftsmanError], maybe_done: bool, message: str
 ) -> None:
+    # Only the failures that are retried last until the timeout.
+    timeout = 3 if kind in (OutcomeUnknown, NotApplied, RaftsmanError) else 60
     with jobtracker(lambda _: response) as tracker, pytest.raises(kind, match=message) as failure:
-        JobClient(tracker.address, request_timeout=3).submit("k")
+        JobClient(tracker.address, request_timeout=timeout).submit("k")
     assert failure.value.maybe_done is maybe_done
     if kind is Rejected and "bad" in message:
         assert failure.value.fields == {"task_id": "is empty"}

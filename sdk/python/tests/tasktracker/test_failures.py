@@ -176,7 +176,7 @@ def test_a_blocked_thread_is_reported_once_with_its_stack() -> None:
 
         lock.acquire()
         with tracker:
-            leader.push(1, run_timeout="200ms", retries_left=2)
+            leader.push(1, run_timeout="1s", retries_left=2)
             (result,) = leader.wait(lambda: leader.results)
             (execution,) = wait_until(lambda: tracker._sessions[0]._abandoned)
             lock.release()

@@ -92,7 +92,7 @@ def test_a_timeout_kills_the_child(tmp_path: Path, lock: IO[str]) -> None:
 @pytest.mark.parametrize("kind", ["sleep", "await"])
 def test_a_job_that_stops_within_the_grace_period_is_not_killed(worker: Worker, kind: str) -> None:
     worker.run("pid")  # A child is then ready.
-    assert worker.run(kind, run_timeout="300ms")["error"].startswith("ran longer than its run timeout\nStack")
+    assert worker.run(kind, run_timeout="1s")["error"].startswith("ran longer than its run timeout\nStack")
 
 
 @pytest.mark.parametrize("ending", ["return", "crash", "hold the GIL"])

@@ -6,21 +6,42 @@ import asyncio
 import datetime
 import decimal
 import logging
+import sys
 import threading
+import time
+import traceback
+from collections.abc import Callable
 from typing import Any
 
 import pytest
 
 import raftsman
 from jobtracker import TIMEOUT, Leader, error_body
-from raftsman import JobContext, Later, Stopped
+from python_kit import wait_until
+from raftsman import JobContext, Later, Stopped, TaskTracker
+from raftsman._runtime._execution import Execution
 from test_tasktracker import leader, make_tracker, result
 
 __all__ = ["leader"]
 
 
-def wait_until_running(leader: Leader, execution: int) -> None:
-    leader.wait(lambda: str(execution) in leader.polls[-1]["running"])
+def wait_until_inside(tracker: TaskTracker, execution: int, function: Callable[[], object]) -> Execution:
+    """Waits until the job's function has begun. A poll lists the execution before that."""
+
+    def find() -> Execution | None:
+        found = next((each._running.get(str(execution)) for each in tracker._sessions), None)
+        frame = sys._current_frames().get(found._thread or 0) if found else None
+        is_inside = frame and any(each.f_code is function.__code__ for each, _ in traceback.walk_stack(frame))
+        return found if is_inside else None
+
+    return wait_until(find)
+
+
+def time_out(tracker: TaskTracker, execution: int, function: Callable[[], object]) -> Execution:
+    """Ends the run timeout of a job that has begun. On a busy host, a short timeout would end before that."""
+    found = wait_until_inside(tracker, execution, function)
+    found.timeout_at = time.monotonic()
+    return found
 
 
 def wait_for_polls(leader: Leader, count: int) -> None:
@@ -41,7 +62,7 @@ def test_a_job_that_swallows_stopped_is_killed(leader: Leader) -> None:
 
     with tracker:
         leader.push(1)
-        wait_until_running(leader, 1)
+        wait_until_inside(tracker, 1, mail)
         leader.stop(1, "enough")
         assert result(leader, 1)["error"] == "terminated: enough"
     assert [isinstance(error, Stopped) for error in caught] == [True]
@@ -70,7 +91,7 @@ def test_the_log_line_of_a_stopped_job_is_not_interrupted(leader: Leader, monkey
 
     with tracker:
         leader.push(1)
-        wait_until_running(leader, 1)
+        wait_until_inside(tracker, 1, work)
         leader.stop(1, "enough")
         assert result(leader, 1)["error"] == "terminated: enough"
     assert not interruptions
@@ -92,7 +113,7 @@ def test_a_job_that_returns_late_from_c_still_receives_stopped_first(leader: Lea
 
     with tracker:
         leader.push(1)
-        wait_until_running(leader, 1)
+        wait_until_inside(tracker, 1, work)
         leader.stop(1, "enough")
         wait_for_polls(leader, 20)
         release.release()
@@ -104,16 +125,21 @@ def test_blocked_jobs_are_replaced_up_to_the_limit(leader: Leader, monkeypatch: 
     monkeypatch.setattr("raftsman._runtime._session._SHORT_GRACE", 0.2)
     leader.limits = {"terminate_grace": "10ms"}
     tracker, release = make_tracker(leader, concurrency=1), threading.Semaphore(0)
-    tracker.job("hang")(lambda: release.acquire(timeout=3 * TIMEOUT))
     tracker.job("ping")(lambda: "pong")
 
+    @tracker.job("hang")
+    def hang() -> None:
+        release.acquire(timeout=3 * TIMEOUT)
+
     def scenario() -> None:
-        leader.push(1, "hang", run_timeout="10ms")
+        leader.push(1, "hang", run_timeout="600s")
+        time_out(tracker, 1, hang)
         assert result(leader, 1)["action"] == "EXECUTE_FAILED", "a retry would run beside the blocked thread"
         leader.push(100, "ping")
         assert result(leader, 100)["result"] == '"pong"'
         assert tracker.healthy
-        leader.push(2, "hang", run_timeout="10ms")
+        leader.push(2, "hang", run_timeout="600s")
+        time_out(tracker, 2, hang)
 
     async def program() -> None:
         running = asyncio.create_task(tracker.run_async())
@@ -133,13 +159,16 @@ def test_a_blocked_slot_is_free_before_the_cluster_sends_other_work(leader: Lead
     monkeypatch.setattr("raftsman._runtime._session._GRACES_UNTIL_FAILED", 10**6)
     leader.limits = {"terminate_grace": "10ms"}
     tracker, release = make_tracker(leader, concurrency=1), threading.Semaphore(0)
-    tracker.job("hang")(lambda: release.acquire(timeout=3 * TIMEOUT))
     tracker.job("ping")(lambda: "pong")
+
+    @tracker.job("hang")
+    def hang() -> None:
+        release.acquire(timeout=3 * TIMEOUT)
+
     with tracker:
-        leader.push(1, "hang", run_timeout="10ms")
-        wait_until_running(leader, 1)
-        (session,) = tracker._sessions
-        leader.wait(lambda: session._running["1"].is_blocked)
+        leader.push(1, "hang", run_timeout="600s")
+        execution = time_out(tracker, 1, hang)
+        leader.wait(lambda: execution.is_blocked)
         leader.push(2, "ping")
         assert result(leader, 2)["result"] == '"pong"'
         release.release()

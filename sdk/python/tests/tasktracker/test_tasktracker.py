@@ -156,11 +156,11 @@ def test_log_lines_are_numbered_and_resent_until_acknowledged(leader: Leader) ->
 
 
 def test_lost_connection_stops_and_returns_running_executions(leader: Leader) -> None:
-    leader._stop_working_after = "300ms"
-    tracker, seen = make_tracker(leader), threading.Event()
+    tracker, started, seen = make_tracker(leader), threading.Event(), threading.Event()
 
     @tracker.job("k")
     def work(ctx: JobContext) -> None:
+        started.set()
         try:
             ctx.sleep(20)
         except Stopped:
@@ -169,7 +169,9 @@ def test_lost_connection_stops_and_returns_running_executions(leader: Leader) ->
 
     with tracker:
         leader.push(1)
-        leader.wait(lambda: any("1" in poll["running"] for poll in leader.polls))
+        assert started.wait(20)
+        leader._stop_working_after, polls = "300ms", len(leader.polls)
+        leader.wait(lambda: len(leader.polls) > polls + 1)
         leader.is_unreachable = True
         assert seen.wait(20)
         leader.is_unreachable = False
