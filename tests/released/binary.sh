@@ -41,8 +41,6 @@ if [[ ! -x $binary ]]; then
     scratch=$(mktemp -d "$directory/build.XXXXXX")
     trap 'rm -rf "$scratch"' EXIT
     git -C "$root" archive "$commit" | tar -x -C "$scratch"
-    # A newer compiler finds cases of a lint that the release could not know.
-    sed -i 's/^unused_must_use = "deny"/unused_must_use = "warn"/' "$scratch/Cargo.toml"
     checkout_target=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}")
     # In the checkout's target directory, the result would replace the binary under test.
     export CARGO_TARGET_DIR=$scratch/target RAFTSMAN_COMMIT=$commit

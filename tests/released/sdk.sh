@@ -30,7 +30,7 @@ build_java() {
         mv lib "$jars"
     fi
     cp -R "$jars" lib
-    javac -J-XX:TieredStopAtLevel=1 -encoding UTF-8 -cp 'lib/*' -sourcepath . io/github/raftsman/{.,jackson}/*.java
+    javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC -cp 'lib/*' -sourcepath . io/github/raftsman/{.,jackson}/*.java
 }
 
 mkdir -p "$cache/$commit"

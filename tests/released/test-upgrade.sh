@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Checks this checkout against its releases; see README.md. The rolling upgrades need root.
+# Checks this checkout against its releases; see README.md.
 #
 #     test-upgrade.sh RAFTSMAN JST [PART...]
 #
-# Without a part, it runs DEFAULT_PARTS. `all` runs everything.
+# Without a part, it runs DEFAULT_PARTS. `all` runs everything. Only the part `rolling` needs JST, and root.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -12,14 +12,14 @@ jst=$(realpath -m "${2:?usage: test-upgrade.sh RAFTSMAN JST [PART...]}")
 target=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}")
 export PYTHONDONTWRITEBYTECODE=1
 
-PREVIOUS_RELEASE=1002dbf2
+PREVIOUS_RELEASE=45aea031
 programs=$here/$PREVIOUS_RELEASE
-DEFAULT_PARTS=(fixtures rust python java go typescript protocol rolling)
-OTHER_PARTS=(rust-released celery-released all)
-CELERY_VERSION=5.7.0
+DEFAULT_PARTS=(fixtures rust python java go typescript protocol)
+OTHER_PARTS=(rolling rust-released celery-released all)
 # The time limits are several times what a busy machine with two cores needs.
 PROGRAM_SECONDS_MAX=120
 CHECK_SECONDS_MAX=1800
+STOP_SECONDS=5
 
 parts=("${@:3}")
 [[ ${#parts[@]} != 0 ]] || parts=("${DEFAULT_PARTS[@]}")
@@ -34,35 +34,26 @@ main() {
     done
     work=$(mktemp -d)
     trap clean_up EXIT
-    install_tools
     # A missing binary is built from its commit, which must not happen while a cluster runs.
     if selected rolling; then released=$("$here/binary.sh" --unoptimised "$PREVIOUS_RELEASE"); fi
-    if selected fixtures celery-released; then
-        # shellcheck source=sdk/python/django_tests/venv.sh
-        . "$root/sdk/python/django_tests/venv.sh"
-        celery_python=$(make_venv released-celery "celery==$CELERY_VERSION" cryptography==51.0.1)/bin/python
-    fi
+    if selected fixtures celery-released; then celery_python=$("$root/scripts/tools/python-env.sh" celery)/bin/python; fi
 
-    # The checks use different ports and mostly wait, so they run side by side.
+    # The checks use different ports and mostly wait, so they run side by side. Those with a cluster, which a busy machine would leave
+    # without a leader, have the normal priority, and at most two of them run at a time.
     if selected fixtures; then start fixtures_d6990772; fi
+    if selected fixtures celery-released; then start_with_lower_priority fixtures_1002dbf2; fi
+    if selected fixtures; then start_with_lower_priority fixtures_{45aea031,32f28c6b,9f09b2fb} log_tails; fi
+    if selected java fixtures; then start_with_lower_priority compile_java; fi
     for part in rust rust-released python go typescript; do
-        if selected "$part"; then start "sdk_${part/-/_}"; fi
+        if selected "$part"; then start_with_lower_priority "sdk_${part/-/_}"; fi
     done
-    if selected protocol; then start protocol; fi
-    if needs_java; then start compile_java; finish compile_java; fi
-    if selected java; then start sdk_java; fi
-    finish sdk_{rust,python,java,go,typescript} protocol
-
-    # These have a single node. They run at a lower priority, in the time that the clusters below spend waiting.
-    if selected fixtures celery-released; then start fixtures_1002dbf2; fi
-    if selected fixtures; then start fixtures_9f09b2fb; start fixtures_32f28c6b; start log_tails; fi
-
-    # Each of these runs a cluster, which a busy machine would leave without a leader.
-    finish fixtures_d6990772
+    if selected protocol; then start_with_lower_priority protocol; fi
+    finish compile_java
+    if selected java; then start_with_lower_priority sdk_java; fi
     if selected fixtures; then
-        for check in fixtures_{e74a56c,6ee1266,11ab109} flush_points; do start "$check"; finish "$check"; done
+        for check in fixtures_{11ab109,6ee1266,e74a56c} flush_points; do start "$check"; finish "$check"; done
     fi
-    finish log_tails fixtures_{9f09b2fb,32f28c6b,1002dbf2}
+    finish sdk_{rust,python,java,go,typescript} protocol log_tails fixtures_{d6990772,9f09b2fb,32f28c6b,1002dbf2,45aea031}
 
     # A cluster under load shares the machine only with the build of the released Rust SDK, which takes the longest.
     if selected rolling; then
@@ -78,25 +69,24 @@ main() {
 
 # -- The checks
 
-fixtures_e74a56c() {
-    # The disk of a test machine may be nearly full. The later releases have this setting in their `node.toml`.
-    local -x RAFTSMAN_LIMITS__DISK_FREE_MIN_PERCENT=0
-    "$here/e74a56c/check.sh" "$raftsman"
-}
-
-fixtures_6ee1266() { "$here/6ee1266/check.py" "$raftsman" --python-sdk "$root/sdk/python/src" --java-sdk "$work/java"; }
+fixtures_e74a56c() { "$here/e74a56c/check.py" "$raftsman"; }
+fixtures_6ee1266() { "$here/6ee1266/check.py" "$raftsman" --java-sdk "$work/java"; }
 fixtures_11ab109() { "$here/11ab109/check.py" "$raftsman"; }
-fixtures_d6990772() { with_clock "$celery_python" "$here/d6990772/check.py" "$raftsman" --celery "$root/sdk/python/src"; }
-fixtures_9f09b2fb() { with_clock with_lower_priority "$here/9f09b2fb/check.py" "$raftsman"; }
-fixtures_32f28c6b() { with_clock with_lower_priority "$here/32f28c6b/check.py" "$raftsman"; }
-log_tails() { with_lower_priority "$here/log-tails/check.py" "$raftsman"; }
+fixtures_d6990772() { "$celery_python" "$here/d6990772/check.py" "$raftsman" --celery "$root/sdk/python/src"; }
+fixtures_9f09b2fb() { "$here/9f09b2fb/check.py" "$raftsman"; }
+fixtures_32f28c6b() { "$here/32f28c6b/check.py" "$raftsman"; }
+fixtures_45aea031() { "$root/scripts/test/with-postgres.sh" "$here/45aea031/check.py" "$raftsman"; }
+log_tails() { "$here/log-tails/check.py" "$raftsman"; }
 flush_points() { "$here/three-nodes/check.py" "$raftsman"; }
 
-# The two parts use the same ports, so they run one after the other.
+# This is the newest data with Celery tasks, so the previous release's worker runs on it too. Both parts use the same ports.
 fixtures_1002dbf2() {
-    local check=(with_clock with_lower_priority "$celery_python" "$here/1002dbf2/check.py" "$raftsman" --celery)
+    local check=("$celery_python" "$here/1002dbf2/check.py" "$raftsman" --celery) sdk
     if selected fixtures; then "${check[@]}" "$root/sdk/python/src"; fi
-    if selected celery-released; then "${check[@]}" "$here"/1002dbf2/*.whl; fi
+    if selected celery-released; then
+        sdk=$("$here/sdk.sh" "$PREVIOUS_RELEASE" python)
+        "${check[@]}" "$sdk"
+    fi
 }
 
 sdk_rust() {
@@ -128,13 +118,14 @@ sdk_python() {
     done
 }
 
+# This compiles the SDK, and those classes of the LTS adapter that the check of 6ee1266 uses. Maven would build the Spring starter too.
 compile_java() {
+    local released
+    released=$("$here/sdk.sh" "$PREVIOUS_RELEASE" java)
     cd "$root/sdk/java"
-    # shellcheck source=sdk/java/cache.sh
-    . ./cache.sh
-    MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" maven compile
-    mkdir "$work/java"
-    cp -R "$out"/*/classes/. "$work/java"
+    javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC -cp "$released/lib/*" -d "$work/java" \
+        -sourcepath raftsman/src/main/java:raftsman-lts/src/main/java \
+        raftsman/src/main/java/io/github/raftsman/{.,jackson}/*.java "$here/6ee1266/SdkStore.java"
 }
 
 # Both SDKs compile the program. Both then run the classes of the released one, which also checks binary compatibility.
@@ -178,7 +169,7 @@ copy_go_sdk() {
 sdk_typescript() {
     local package=$work/typescript version sdk
     mkdir "$package"
-    cp -R "$root"/sdk/typescript/{src,*.json,*.mjs,*.sh} "$package"
+    cp -R "$root"/sdk/typescript/{src,.npmrc,*.json,*.mjs,*.sh} "$package"
     "$package/build.sh" package
     for version in "$PREVIOUS_RELEASE" current; do
         sdk=$(sdk_folder "$version" typescript "$package")
@@ -194,7 +185,11 @@ sdk_typescript() {
 
 protocol() { "$root/scripts/lint/lint-protocol.sh" breaking; }
 
-rolling_with_released_workers() { "$here/three-nodes/rolling.py" "$raftsman" "$released"; }
+rolling_with_released_workers() {
+    local sdk
+    sdk=$("$here/sdk.sh" "$PREVIOUS_RELEASE" python)
+    "$here/three-nodes/rolling.py" "$raftsman" "$released" "$sdk"
+}
 
 rolling_with_checked_history() {
     heading "jst: upgrade, roll back, upgrade again and finish the upgrade, under load"
@@ -241,27 +236,25 @@ selected() {
     return 1
 }
 
-# Runs a command at a slightly lower priority. At nice's default of 10, a build on the same machine would nearly stop it.
-with_lower_priority() { nice -n 5 "$@"; }
-
-# Runs a check that shifts the wall clock; see clock/semaphore.c.
-with_clock() { PATH=$here/clock:$PATH "$@"; }
-
-needs_java() { selected java fixtures; }
-
-install_tools() {
-    local missing=()
-    command -v xz > /dev/null || missing+=(xz-utils)
-    [[ ${#missing[@]} == 0 ]] || "$root/scripts/test/apt.sh" install "${missing[@]}"
+# The priority is only slightly lower. At nice's default of 10, a build on the same machine would nearly stop the checks.
+start_with_lower_priority() {
+    local check
+    for check in "$@"; do start "$check" 5; done
 }
 
+# Usage: start CHECK [NICE_INCREMENT]
 # Starts a check in the background. Job control gives it a process group, so that stopping it also stops its servers.
 # It leaves its status in a file, because Bash forgets the status of a child once a later child gets the same process id.
 start() {
     set -m
-    (set +em; (set -e; "$1"); echo $? > "$work/$1.status") < /dev/null > "$work/$1.log" 2>&1 &
+    (set +em; (set -e; lower_priority "${2:-0}"; "$1"); echo $? > "$work/$1.status") < /dev/null > "$work/$1.log" 2>&1 &
     running[$1]=$!
     set +m
+}
+
+lower_priority() {
+    local shell=$BASHPID
+    renice "$(($(nice) + $1))" -p "$shell" > /dev/null
 }
 
 # Waits for those of the checks that were started, and prints their output.
@@ -276,6 +269,8 @@ finish() {
             "") result="TIMED OUT" ;;
             *) result=FAILED ;;
         esac
+        # SIGTERM lets with-postgres.sh stop its server, which is in another process group.
+        if [[ $result == "TIMED OUT" ]] && kill -- "-$pid" 2> /dev/null; then sleep "$STOP_SECONDS"; fi
         kill -KILL -- "-$pid" 2> /dev/null || true
         unset "running[$check]"
         [[ $result == passed ]] || failed+=("$check")

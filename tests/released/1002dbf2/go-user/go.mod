@@ -1,7 +1,0 @@
-module go-user
-
-go 1.21
-
-require github.com/raftsman/raftsman/sdk/go v0.0.0
-
-replace github.com/raftsman/raftsman/sdk/go => ../../../../sdk/go
