@@ -12,20 +12,12 @@ Usage: make bench NAME=<benchmark> [ARGS="<options>"] [BINARY=<raftsman>] [PROFI
   steady_state    sustained throughput and latency during retention cleanup
   failover        the gap in processing when the leader is killed, frozen or shut down
   versions        the last three against another binary, or with TLS and tokens
-  unfit_leader    the gap in submits when the leader's disk runs low or its loop stops, and elections on disks near their limit
-  dns_failover    the time to replace a killed leader with and without DNS
   cron_lateness   how late cron jobs start at a steady rate and in a burst, also when the leader is killed
-  stalls          the leader's longest stall during a large submit, and the CPU time of the Overview
-  follow_log      the CPU time of following a log of 20,000 lines, against one of 2,000
-  incident        the CPU time to cancel a flood of 500,000 jobs, and that of the Overview afterwards
-  list_memory     the command line's memory for lists and exports of 100,000 schedules, against 10,000
   scale           a million waiting jobs and cron jobs, and a large backlog
   sessions        10,000 TaskTrackers
   idle_workers    the log entries, CPU time and memory that 1,000 idle HTTP workers cost
   gates           the CPU time of gated jobs, and the memory per key
   purge_cost      the CPU time to purge a run, and disk usage over time
-  health          the CPU time of evaluating the health of 100,000 idle schedules
-  http_calls      the CPU time and memory of a worker that makes HTTPS calls, against the released --url runner
   sdk_peers       each SDK against Celery, BullMQ, River or db-scheduler; isolation between node groups; the memory of workers
   workflow_peers  chains and fan-outs against Celery, DBOS, Restate and Temporal
   checkpoints     ten checkpointed steps against Restate and DBOS, side effects after kills, and the memory of a parked run
@@ -75,7 +67,7 @@ case $name in
         fi
         run_cargo bench --bench "$name" -- "$@"
         ;;
-    realistic | versions | unfit_leader | dns_failover | cron_lateness | stalls | list_memory | incident | follow_log | idle_workers | health | http_calls | sdk_peers | workflow_peers | checkpoints | celery_broker | outbox | sweep)
+    realistic | versions | cron_lateness | idle_workers | sdk_peers | workflow_peers | checkpoints | celery_broker | outbox | sweep)
         script=benches/$name.py
         [ -f "$script" ] || script=benches/$name/run.py
         [[ ${1:-} != --help && ${1:-} != --list ]] || exec "$script" "$1"

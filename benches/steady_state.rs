@@ -157,7 +157,7 @@ fn start_latencies(submitted: &[Submitted], starts: &[Start]) -> anyhow::Result<
     Ok(Times::of_ns(submitted.iter().zip(&started).map(|(submit, start)| start.1.saturating_sub(submit.1))))
 }
 
-/// Returns the first entry of `raftsman monitor slow`, or `None` if the binary does not support that request.
+/// Returns the first entry of `raftsman monitor slow`, or `None` if there is none or the request fails.
 async fn slowest(cluster: &BenchCluster, last: Duration) -> anyhow::Result<Option<pb::SlowEntry>> {
     let mut monitor = MonitorServiceClient::connect(cluster.jobtrackers[0].url()).await?;
     let slow = monitor.list_slow_entries(pb::ListSlowEntriesRequest { last: Some(last.try_into()?) }).await;

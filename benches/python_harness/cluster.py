@@ -20,7 +20,6 @@ import python_kit
 from python_kit import (
     HOST,
     CommandError,
-    FakeDns,
     Process,
     Processes,
     reserve_port,
@@ -43,8 +42,6 @@ class ClusterOptions:
     round_trip_ms: float = 0
     #: Whether the nodes run with the library through which `Cluster.disks` delays their syncs.
     delays_syncs: bool = False
-    #: Whether the nodes advertise host names, whose lookups `Cluster.dns` controls.
-    has_host_names: bool = False
     #: Additional environment variables of every node.
     environment: Mapping[str, str] = field(default_factory=dict)
 
@@ -71,9 +68,6 @@ class Cluster:
         self._environment = {name: value for name, value in os.environ.items() if not name.startswith("RAFTSMAN_")}
         folder.mkdir(exist_ok=True)
         self.disks = [SyncDelay(folder, node.name) for node in self.nodes if options.delays_syncs]
-        self.dns = FakeDns(folder) if options.has_host_names else None
-        if self.dns:
-            self._environment |= self.dns.environment
 
     @property
     def addresses(self) -> str:
@@ -86,12 +80,10 @@ class Cluster:
             routes = [f"{node.advertised_port}:{node.peer_port}" for node in self.nodes]
             proxy = Path(__file__).with_name("delay_proxy.py")
             self.processes.spawn("proxy", sys.executable, proxy, HOST, self.options.round_trip_ms, *routes)
-        join = ",".join(f"{self._host(node)}:{node.advertised_port}" for node in self.nodes)
+        join = ",".join(f"{HOST}:{node.advertised_port}" for node in self.nodes)
         for number, node in enumerate(self.nodes):
             environment = self._environment | dict(self.options.environment) | (self.disks[number].environment if self.disks else {})
-            flags = ["--advertise", f"{self._host(node)}:{node.advertised_port}", "--join", join]
-            if self.dns:
-                flags += ["--set", f"node.advertise_client={self._host(node)}:{node.client_port}"]
+            flags = ["--advertise", f"{HOST}:{node.advertised_port}", "--join", join]
             command = node.command(self.binary, self.folder, *flags, settings=self.options.settings)
             self.jobtrackers.append(self.processes.spawn(node.name, *command, env=environment))
 
@@ -108,11 +100,8 @@ class Cluster:
         )
 
     def start_tasktracker(self, *arguments: str) -> Process:
-        return self.start_command("tasktracker", "tasktracker", "run", *arguments)
-
-    def start_command(self, name: str, *words: str) -> Process:
-        """Starts a `raftsman` command that keeps running. Its output goes to `name`.log."""
-        return self.processes.spawn(name, self.binary, "--addr", self.addresses, *words, env=self._environment)
+        words = ("--addr", self.addresses, "tasktracker", "run", *arguments)
+        return self.processes.spawn("tasktracker", self.binary, *words, env=self._environment)
 
     def kill(self, node: int) -> None:
         self.jobtrackers[node].kill()
@@ -157,9 +146,6 @@ class Cluster:
     def is_drained(self, group: str) -> bool:
         counts = self.run_counts(group)
         return counts["ready"] + counts["executing"] == 0
-
-    def _host(self, node: Node) -> str:
-        return f"{node.name}.test" if self.dns else HOST
 
 
 def parse_metrics(text: str) -> dict[str, float]:

@@ -70,14 +70,10 @@ class Driver:
                     return
             await asyncio.sleep(0.02)
 
-    async def set_limits(self, limits: dict[str, int]) -> int:
-        """Also restores `schedule_runs_min`, which a lower retention limit turns off. Returns its value, or 0 if the binary lacks it."""
-        connection = self.connect()
-        is_known = any(limit["name"] == "schedule_runs_min" for limit in (await connection.get("/v1/limits"))["limits"])
-        if is_known:
-            limits = limits | {"schedule_runs_min": SCHEDULE_RUNS_MIN}
-        await connection.post("/v1/limits", {"changes": [{"name": name, "value": value} for name, value in limits.items()]})
-        return SCHEDULE_RUNS_MIN if is_known else 0
+    async def set_limits(self, limits: dict[str, int]) -> None:
+        """Also restores `schedule_runs_min`, which a lower retention limit turns off."""
+        limits = limits | {"schedule_runs_min": SCHEDULE_RUNS_MIN}
+        await self.connect().post("/v1/limits", {"changes": [{"name": name, "value": value} for name, value in limits.items()]})
 
     async def metrics(self, node: int) -> dict[str, float]:
         connection = Connection(self.cluster.nodes[node].client_port)

@@ -41,9 +41,8 @@ TARGETS = (
     Target("go", PEER, RATE, (1, 8)),
     Target("python", PEER, RATE, (1, 15)),
     *(Target(language, WAITING_PEER, figure) for language in ("typescript", "python") for figure in ("p50_ms", RATE)),
-    # These bounds apply to release 1002dbf2.
-    *(Target(language, RELEASE, "p50_ms", (1, 0.8)) for language in PEER_OF),
-    *(Target(language, RELEASE, RATE, (1.1 if language == "typescript" else 1, 1.5)) for language in PEER_OF),
+    # Nothing may be slower than in the previous release.
+    *(Target(language, RELEASE, figure, (1, 1)) for language in PEER_OF for figure in ("p50_ms", RATE)),
 )
 
 

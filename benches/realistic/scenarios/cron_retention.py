@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass
 
 from ..connection import Connection
-from ..driver import Driver
+from ..driver import SCHEDULE_RUNS_MIN, Driver
 from ..figures import Figures, costs_per_job
 from ..submitter import Jobs, Submitter
 from ..tasktracker import Behaviour, Fleet
@@ -41,7 +41,7 @@ class CronRetention(Scenario):
 
     async def run(self, driver: Driver) -> Figures:
         fleet, schedules, connection = Fleet(driver), driver.scaled(self.runs_per_second), driver.connect()
-        kept = await driver.set_limits({"finished_runs_max": schedules * self.retained_per_schedule})
+        await driver.set_limits({"finished_runs_max": schedules * self.retained_per_schedule})
         for _ in range(TASKTRACKERS):
             fleet.add("g0", Behaviour(slots=512))
         await fleet.wait_until_connected()
@@ -65,9 +65,9 @@ class CronRetention(Scenario):
         purged = [new.purged - old.purged for old, new in zip(first, last, strict=True)]
         if min(purged) < MEASURED_SECONDS * PURGED_SHARE_MIN:
             raise RuntimeError(f"cleanup purged only {min(purged)} runs of a schedule in {MEASURED_SECONDS} s")
-        if (retained := min(history.retained for history in first + last)) < kept:
-            raise RuntimeError(f"a schedule has only {retained} runs, although schedule_runs_min is {kept}")
-        history = {"purged_per_schedule": statistics.mean(purged), "retained_per_schedule_min": retained, "schedule_runs_min": kept}
+        if (retained := min(history.retained for history in first + last)) < SCHEDULE_RUNS_MIN:
+            raise RuntimeError(f"a schedule has only {retained} runs, although schedule_runs_min is {SCHEDULE_RUNS_MIN}")
+        history = {"purged_per_schedule": statistics.mean(purged), "retained_per_schedule_min": retained}
         return costs_per_job(fleet, before, after, completed) | history
 
 
