@@ -62,7 +62,7 @@ def check_pair(jobs: TypedJobs, submitter: Program, worker: Program, case: Json)
 def check_built_in(jobs: TypedJobs, submitter: Program, case: Json) -> None:
     job = jobs.finished(jobs.submit(submitter, ECHO_GROUP, case))
     payload, result = Encoding.of_payload(job), Encoding.of_result(job)
-    expected = {**RULES["text_content_types"], **case.get("content_types", {})}[submitter.sdk.name] if case["kind"] == "text" else JSON
+    expected = RULES["text_content_types"][submitter.sdk.name] if case["kind"] == "text" else JSON
     assert str(payload.content_type).partition(";")[0] == expected, f"{payload} does not have the content type {expected}"
     assert (job["state"], result.text) == ("SUCCEEDED", payload.text), f"the job is {job['state']}, and {payload} came back as {result}"
 

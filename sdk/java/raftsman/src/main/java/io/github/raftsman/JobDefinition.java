@@ -159,7 +159,7 @@ public final class JobDefinition<P, R> {
             return job;
         }
         if (payloadType == String.class) {
-            return Texts.isJsonDocument((String) payload) ? job : job.contentType(Texts.MEDIA_TYPE);
+            return job.contentType(Texts.MEDIA_TYPE);
         }
         return job.contentType("application/json");
     }

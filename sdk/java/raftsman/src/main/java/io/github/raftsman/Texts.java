@@ -17,11 +17,6 @@ final class Texts {
         return JSON_TYPE.matcher(mediaType).matches();
     }
 
-    /** Returns whether the text is a JSON object or array. It is not labelled as text, so that workers can parse it. */
-    static boolean isJsonDocument(String text) {
-        return text != null && parse(text, "{[") != null;
-    }
-
     /** Returns whether the text is a JSON object, array or string. */
     static boolean isJson(String text) {
         return parse(text, "{[\"") != null;

@@ -57,4 +57,14 @@ class DefinitionDefaultsTest {
             assertEquals(expected, client.prepare(send, "x"));
         }
     }
+
+    @Test
+    void aStringThatLooksLikeJsonIsTextUnlessItsDefinitionNamesAType() {
+        JobDefinition<String, Void> text = JobDefinition.of("send", String.class, Void.class);
+        JobDefinition<String, Void> json = text.defaults(job -> job.contentType("application/json"));
+        try (JobClient client = JobClient.builder().build()) {
+            assertEquals(Texts.MEDIA_TYPE, client.prepare(text, "{}").contentType());
+            assertEquals("application/json", client.prepare(json, "{}").contentType());
+        }
+    }
 }
