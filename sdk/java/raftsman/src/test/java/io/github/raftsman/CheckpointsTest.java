@@ -86,10 +86,12 @@ class CheckpointsTest {
     }
 
     private static void assertInvalid(String problem, Consumer<JobContext> call) {
+        CaughtErrors caught = new CaughtErrors();
         assertFailed(problem, run(job -> {
-            assertThrows(PermanentFailureException.class, () -> call.accept(job));
+            caught.swallow(() -> call.accept(job));
             return Result.success();
         }));
+        caught.assertTypes(PermanentFailureException.class);
     }
 
     private static void assertFailed(String problem, TestRun<String> run) {

@@ -1,7 +1,6 @@
 package io.github.raftsman;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import io.github.raftsman.FakeJobTracker.Response;
 import java.io.IOException;
@@ -20,6 +19,7 @@ class SaveAfterStopTest {
     private static final Duration FOREVER = Duration.ofDays(1);
 
     private final AtomicInteger saves = new AtomicInteger();
+    private final CaughtErrors caught = new CaughtErrors();
 
     /** Runs a job that is cancelled as soon as it starts, and returns the reported action. */
     private Object runCancelled(JobRunner runner) throws Exception {
@@ -63,29 +63,32 @@ class SaveAfterStopTest {
     @Test
     void handlerThatRestoresTheFlagDoesNotSucceed() throws Exception {
         assertInterrupted(job -> {
-            assertThrows(InterruptedException.class, () -> Thread.sleep(FOREVER.toMillis()));
+            caught.swallow(() -> Thread.sleep(FOREVER.toMillis()));
             Thread.currentThread().interrupt();
             return Result.success();
         });
+        caught.assertTypes(InterruptedException.class);
     }
 
     @Test
     void runnerWhoseChannelWasClosedByTheInterruptDoesNotSucceed() throws Exception {
         assertInterrupted(job -> {
             Pipe pipe = Pipe.open();
-            assertThrows(IOException.class, () -> pipe.source().read(ByteBuffer.allocate(1)));
+            caught.swallow(() -> pipe.source().read(ByteBuffer.allocate(1)));
             pipe.sink().close();
             return Result.success();
         });
+        caught.assertTypes(IOException.class);
     }
 
     @Test
     void loopThatToleratesBadRowsEndsAtItsSave() throws Exception {
         assertInterrupted(job -> {
-            assertThrows(InterruptedException.class, () -> Thread.sleep(FOREVER.toMillis()));
-            assertThrows(JobStoppedError.class, () -> job.save("row", "1"));
+            caught.swallow(() -> Thread.sleep(FOREVER.toMillis()));
+            caught.swallow(() -> job.save("row", "1"));
             return Result.success();
         });
+        caught.assertTypes(InterruptedException.class, JobStoppedError.class);
     }
 
     @Test

@@ -90,10 +90,12 @@ class WorkflowTest {
     @Test
     void runnerThatSwallowsARejectionFails() throws InterruptedException {
         jobTracker.on("POST /v1/emit", any -> Response.error(412, "WORKFLOW_REJECTED", false));
+        CaughtErrors caught = new CaughtErrors();
         Map<String, Object> result = run(job -> {
-            assertThrows(ConflictException.class, () -> job.emit(Collections.nCopies(1_001, "x")));
+            caught.swallow(() -> job.emit(Collections.nCopies(1_001, "x")));
             return Result.success();
         });
+        caught.assertTypes(ConflictException.class);
         assertEquals("EXECUTE_FAILED", result.get("action"));
     }
 
