@@ -14,7 +14,9 @@ import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.LinkedBlockingQueue;
@@ -29,6 +31,7 @@ final class FakeJobTracker implements AutoCloseable {
     final BlockingQueue<RecordedRequest> requests = new LinkedBlockingQueue<>();
 
     private final HttpServer server;
+    private final Set<String> ignoredRoutes = ConcurrentHashMap.newKeySet();
     private final ExecutorService threads = Executors.newCachedThreadPool();
     private final Map<String, Function<RecordedRequest, Response>> handlers =
             Collections.synchronizedMap(new HashMap<>());
@@ -116,6 +119,11 @@ final class FakeJobTracker implements AutoCloseable {
         handlers.put(route, handler);
     }
 
+    /** Leaves the requests of a route out of {@link #requests}. */
+    void ignore(String route) {
+        ignoredRoutes.add(route);
+    }
+
     void push(String execution, String kind, String extraFields) {
         String job = "{\"execution\":\"" + execution + "\",\"run_id\":\"" + execution + ".0/0\",\"kind\":\"" + kind
                 + "\"" + extraFields + "}";
@@ -131,7 +139,9 @@ final class FakeJobTracker implements AutoCloseable {
         String key = exchange.getRequestHeaders().getFirst("idempotency-key");
         RecordedRequest request = new RecordedRequest(
                 route, key, exchange.getRequestHeaders().getFirst("authorization"), read(exchange.getRequestBody()));
-        requests.add(request);
+        if (!ignoredRoutes.contains(route)) {
+            requests.add(request);
+        }
         Response response = handlers.getOrDefault(route, any -> Response.error(404, "PATH_UNKNOWN", false))
                 .apply(request);
         if (response == null) {

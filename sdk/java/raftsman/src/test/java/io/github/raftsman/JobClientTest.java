@@ -25,6 +25,7 @@ import org.junit.jupiter.api.Test;
 
 class JobClientTest {
     private static final String SUBMIT = "POST /v1/jobs";
+    private static final String SUBSCRIBE = "GET /v1/leadership";
     private static final Response ACCEPTED =
             Response.ok("{\"job_id\":\"42.0\",\"outcome\":\"ACCEPTED\",\"revision\":1}");
 
@@ -36,6 +37,9 @@ class JobClientTest {
     void start() throws IOException {
         one = new FakeJobTracker();
         other = new FakeJobTracker();
+        // The client subscribes whenever an attempt is slow, which depends on the load of the machine.
+        one.ignore(SUBSCRIBE);
+        other.ignore(SUBSCRIBE);
         client = JobClient.builder()
                 .addresses(one.address() + "," + other.address())
                 .requestTimeout(Duration.ofSeconds(10))

@@ -181,7 +181,6 @@ class TaskTrackerTest {
 
     @Test
     void losingTheClusterInterruptsAndReturnsRunningJobs() throws InterruptedException {
-        jobTracker.stopWorkingAfter = "200ms";
         jobTracker.push("7", "k", "");
         CountDownLatch interrupted = new CountDownLatch(1);
         run(job -> {
@@ -194,7 +193,11 @@ class TaskTrackerTest {
         });
         jobTracker.await(request -> isPoll(request) && request.lists("running", "7"));
         assertTrue(tracker.isConnected());
-        jobTracker.on("POST /v1/poll", any -> Response.error(503, "NO_LEADER", true));
+        // Only the last lease is short, so that a busy machine cannot lose an earlier one.
+        jobTracker.on("POST /v1/poll", last -> {
+            jobTracker.on("POST /v1/poll", any -> Response.error(503, "NO_LEADER", true));
+            return Response.ok("{\"session_id\":\"1.0\",\"stop_working_after\":\"200ms\"}");
+        });
         assertTrue(interrupted.await(20, TimeUnit.SECONDS));
         assertFalse(tracker.isConnected());
         RecordedRequest returned = jobTracker.await("return");
