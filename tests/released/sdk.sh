@@ -17,7 +17,18 @@ extract() { git -C "$here/../.." archive "$commit:$1" | tar -x; }
 build_go() { extract sdk/go; }
 build_python() { extract sdk/python/src; }
 build_rust() { extract ""; }
-build_typescript() { extract sdk/typescript; ./build.sh package; }
+
+# The checkout's locked compiler replaces the release's own installation of all its development dependencies.
+build_typescript() {
+    local modules
+    # shellcheck source=sdk/typescript/tools.sh
+    . "$here/../../sdk/typescript/tools.sh"
+    modules=$(install_locked_packages "$here/../../sdk/typescript" typescript-sdk)
+    extract sdk/typescript
+    ln -s "$modules" node_modules
+    sed -i '/^link_/d' build.sh
+    ./build.sh package
+}
 
 build_java() {
     extract sdk/java/raftsman/src/main/java

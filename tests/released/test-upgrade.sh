@@ -10,7 +10,8 @@ root=$(cd "$here/../.." && pwd)
 raftsman=$(realpath "${1:?usage: test-upgrade.sh RAFTSMAN JST [PART...]}")
 jst=$(realpath -m "${2:?usage: test-upgrade.sh RAFTSMAN JST [PART...]}")
 target=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}")
-export PYTHONDONTWRITEBYTECODE=1
+# Otherwise each Python worker would compile the SDK and Celery again.
+unset PYTHONDONTWRITEBYTECODE
 
 PREVIOUS_RELEASE=45aea031
 programs=$here/$PREVIOUS_RELEASE

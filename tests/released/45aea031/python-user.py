@@ -113,7 +113,7 @@ def main() -> None:
     by_name = client.submit("reset", "secret link")
     by_name.result()
     expect("secret link")
-    shown = subprocess.check_output([os.environ["RAFTSMAN_BINARY"], "job", "get", by_name.job_id], text=True)
+    shown = subprocess.check_output([os.environ["RAFTSMAN_BINARY"], "job", "get", by_name.id], text=True)
     assert "secret link" not in shown
 
     client.submit(convert, 17)

@@ -53,8 +53,7 @@ class Sandbox:
         (self.directory / "bin/raftsman").symlink_to(self.binary)
         self.env = {name: value for name, value in os.environ.items() if not name.startswith("RAFTSMAN_")}
         self.env |= {"PATH": f"{self.directory / 'bin'}:{os.environ['PATH']}", "BINARY": self.binary}
-        self.env |= {"HOME": str(self.directory), "TMPDIR": str(self.directory)}
-        self.env |= {"PYTHON": sys.executable, "PYTHONDONTWRITEBYTECODE": "1"}
+        self.env |= {"HOME": str(self.directory), "TMPDIR": str(self.directory), "PYTHON": sys.executable}
 
     def __enter__(self) -> Self:
         return self
