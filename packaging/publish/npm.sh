@@ -9,15 +9,34 @@ set -euo pipefail
 cd "${1:?usage: npm.sh FILES_DIR}"
 require_enabled NPM_TRUSTS_WORKFLOW
 
-# The packages with the binaries come first, because an installation of `raftsman-bin` skips those that are missing.
-for file in "raftsman-bin-$version"-linux-*.tgz "raftsman-bin-$version.tgz" "raftsman-$version.tgz"; do
+# The registry can take minutes to show the packages that this run has uploaded.
+uploaded=()
+
+# Usage: is_published NAME@VERSION
+is_published() { [[ " ${uploaded[*]} " == *" $1 "* ]] || [ "$(npm view --prefer-online "$1" version 2> /dev/null)" = "${1##*@}" ]; }
+
+# Prints each optional dependency of a package file as NAME@VERSION.
+optional_dependencies() {
+    tar -xOf "$1" package/package.json |
+        node --print 'Object.entries(JSON.parse(fs.readFileSync(0)).optionalDependencies ?? {}).map((entry) => entry.join("@")).join(" ")'
+}
+
+# `raftsman-bin` comes last. It must wait for the package of every platform, because npm silently skips a missing optional dependency,
+# and anyone could publish a package under a name that is still free.
+for file in "raftsman-$version.tgz" "raftsman-bin-$version"-linux-*.tgz "raftsman-bin-$version.tgz"; do
     name=${file/-$version/}
     package=${name%.tgz}@$version
     # If the lookup fails for another reason, the registry still refuses to replace a version.
-    if [ "$(npm view --prefer-online "$package" version 2> /dev/null)" = "$version" ]; then
+    if is_published "$package"; then
         report "$package is already published"
-    else
-        npm publish --loglevel warn "./$file"
-        report "published $package"
+        continue
     fi
+    dependencies=$(optional_dependencies "$file")
+    for dependency in $dependencies; do
+        is_published "$dependency" \
+            || fail "$package was not published, because it depends on $dependency, which is not; rerun the build for that platform"
+    done
+    npm publish --loglevel warn "./$file"
+    uploaded+=("$package")
+    report "published $package"
 done

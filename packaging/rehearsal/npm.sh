@@ -11,11 +11,27 @@ unset "${!npm_config_@}" "${!NPM_CONFIG_@}"
 echo "${registry#http:}/npm/:_authToken=$SECRET" > "$WORK/npmrc"
 export NPM_TRUSTS_WORKFLOW=true npm_config_registry=$registry/npm/ npm_config_userconfig=$WORK/npmrc npm_config_cache=$WORK/cache \
     npm_config_update_notifier=false
+packages=$WORK/files
+mkdir "$packages"
+cp "$FILES"/*.tgz "$packages"
 fail_next_upload 400 raftsman
-expect_failure "400" publish npm "$FILES"
-expect_success "published raftsman@" publish npm "$FILES"
-! grep -i warn "$WORK/log" || fail "npm warns about the package"
-expect_nothing_published "$WORK/registry" publish npm "$FILES"
+expect_failure "400" publish npm "$packages"
+
+# The build for the other architecture has failed.
+own=$(node --print process.arch)
+if [ "$own" = x64 ]; then other=arm64; else other=x64; fi
+expect_failure "it depends on raftsman-bin-linux-$other@$version" publish npm "$packages"
+expect_output "published raftsman@"
+! grep -i warn "$WORK/log" || fail "npm warns about a package"
+[ ! -e "$WORK/registry/npm/raftsman-bin" ] || fail "raftsman-bin was published with a dependency that is not"
+
+# A package without a binary stands for the result of its rerun.
+mkdir "$WORK/package"
+tar -xOf "$packages/raftsman-bin-$version-linux-$own.tgz" package/package.json | sed "s/$own/$other/g" > "$WORK/package/package.json"
+tar -czf "$packages/raftsman-bin-$version-linux-$other.tgz" -C "$WORK" package
+expect_success "published raftsman-bin@" publish npm "$packages"
+! grep -i warn "$WORK/log" || fail "npm warns about a package"
+expect_nothing_published "$WORK/registry" publish npm "$packages"
 
 enter_empty_project
 # The project sees neither Rust nor an installed server.
