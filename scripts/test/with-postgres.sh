@@ -83,9 +83,10 @@ fsync = off
 shared_buffers = 32MB
 SETTINGS
 
-# The port is below the ephemeral range, so that no outgoing connection takes it during a restart.
+# The port is below the ephemeral range, so that no outgoing connection takes it during a restart. It is also below the fixed
+# ports of tests/released.
 for ((attempt = 1; ; attempt++)); do
-    port=$((20000 + RANDOM % 12000))
+    port=$((20000 + RANDOM % 7000))
     echo "port = $port" >> "$work/data/postgresql.conf"
     "$work/pg_ctl" start 2> /dev/null && break
     grep -q 'TCP/IP sockets' < <(tail -n 5 "$work/log") || fail "the server did not start; its log ends with: $(tail -n 5 "$work/log")"
