@@ -122,8 +122,9 @@ describe("an isolated job", { concurrency: 3 }, () => {
     const results: NonNullable<Body["results"]> = [];
     const addresses = await fakeJobTracker(t, (_, body) => {
       results.push(...(body.results ?? []));
-      const job = { execution: "1", run_id: "1.0/0", kind: "act", attempt: 1, run_timeout: "1s", payload_base64: btoa('"spins"') };
-      const limits = { terminate_grace: "1s" };
+      const job = { execution: "1", run_id: "1.0/0", kind: "act", attempt: 1, run_timeout: "1s", payload_base64: btoa('"blocks"') };
+      // The child is killed after one grace period and must have ended after two, also on a busy machine.
+      const limits = { terminate_grace: "8s" };
       return setTimeout(20, { stop_working_after: "1h", limits, jobs: body.poll_number === 1 ? [job] : [], answers: [{}], logs: [] });
     });
     const { failures, worker } = await start(t, { addresses, blockedMax: 0 });
@@ -134,7 +135,7 @@ describe("an isolated job", { concurrency: 3 }, () => {
 
   it("is killed with its descendants after the drain timeout, and returned to the cluster", async (t) => {
     const { client, worker, failures } = await start(t);
-    const job = await client.submit(act, "spins");
+    const job = await client.submit(act, "blocks");
     const pids = pidsIn(await lineOf(job, "pids"));
     await worker.close({ timeout: 0 });
     await until(() => !pids.some(isRunning));
@@ -148,7 +149,7 @@ describe("an isolated job", { concurrency: 3 }, () => {
       await new Worker({ nodeGroup: "${nodeGroup}" }).handleIsolated(defineJob("act"), "${HANDLERS}").run();`;
     const parent = spawn(process.execPath, ["--input-type=module", "--eval", program], { stdio: "inherit" });
     t.after(() => parent.kill("SIGKILL"));
-    const pids = pidsIn(await lineOf(await client.submit(act, "spins"), "pids"));
+    const pids = pidsIn(await lineOf(await client.submit(act, "blocks"), "pids"));
     assert.ok(pids.length > 1 && pids.every(isRunning));
     parent.kill("SIGKILL");
     await until(() => !pids.some(isRunning));

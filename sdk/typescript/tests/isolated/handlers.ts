@@ -45,12 +45,13 @@ const actions: Record<string, (job: JobContext<string>) => unknown> = {
     for (;;) retained.push(Buffer.alloc(1 << 20, 1));
   },
   retains: () => retained.push(Buffer.alloc(80 << 20, 1)) && process.pid,
-  spins(job) {
+  blocks(job) {
     // Browsers leave the process group, and some launchers also replace the environment.
     const forms = process.platform === "linux" ? [{}, { detached: true }, { detached: true, env: {} }] : [{}];
     const helpers = forms.map((form) => spawn("/bin/sleep", ["60"], { stdio: "ignore", ...form }).pid);
     job.log(`pids ${process.pid} ${helpers.join(" ")}`);
-    for (;;);
+    // This blocks the event loop like an endless loop, but uses no CPU time.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
   },
   async obeys(job) {
     job.log("waiting");
