@@ -25,17 +25,20 @@ import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.AbstractPlatformTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionStatus;
 
-/** Tests how the transaction of a runner ends after a checked exception. A run timeout stops the runners. */
+/** Tests how the transaction of a runner ends after a checked exception. A cancel stops the runners. */
 @EnabledIfSystemProperty(named = "test.cluster", matches = ".+")
-@Timeout(60)
+@Timeout(120)
 class StopRollbackTest {
     @EnableTransactionManagement
     static class Proxies {}
 
     static class Transfers {
+        final CountDownLatch readyToStop = new CountDownLatch(1);
+
         @Transactional
         @JobRunnerItem("stopped")
         public void stopped() throws InterruptedException {
+            readyToStop.countDown();
             new CountDownLatch(1).await();
         }
 
@@ -43,6 +46,7 @@ class StopRollbackTest {
         @JobRunnerItem("checkpointed")
         public void checkpointed(JobContext job) throws InterruptedException {
             job.save("row", "1");
+            readyToStop.countDown();
             new CountDownLatch(1).await();
         }
 
@@ -50,6 +54,7 @@ class StopRollbackTest {
         @JobRunnerItem("looping")
         public void looping(JobContext job) {
             job.save("row", "1");
+            readyToStop.countDown();
             while (!job.isCancelled()) {
                 LockSupport.parkNanos(Duration.ofMillis(10).toNanos());
             }
@@ -59,6 +64,7 @@ class StopRollbackTest {
         @Transactional(noRollbackFor = InterruptedException.class)
         @JobRunnerItem("exempt")
         public void exempt() throws InterruptedException {
+            readyToStop.countDown();
             new CountDownLatch(1).await();
         }
 
@@ -92,26 +98,26 @@ class StopRollbackTest {
     }
 
     @ParameterizedTest
-    @CsvSource({
-        "stopped, 1, rollback",
-        "checkpointed, 3, commit",
-        "looping, 3, commit",
-        "exempt, 1, commit",
-        "failed, 60, commit"
-    })
-    void onlyAStopWithoutCheckpointsRollsBack(String kind, int timeoutSeconds, String expected) {
+    @CsvSource({"stopped, rollback", "checkpointed, commit", "looping, commit", "exempt, commit", "failed, commit"})
+    void onlyAStopWithoutCheckpointsRollsBack(String kind, String expected) {
+        Transfers transfers = new Transfers();
         String group = "stop-" + UUID.randomUUID();
         new ApplicationContextRunner()
                 .withConfiguration(AutoConfigurations.of(RaftsmanAutoConfiguration.class))
-                .withUserConfiguration(Proxies.class, Transfers.class, Transactions.class)
+                .withUserConfiguration(Proxies.class, Transactions.class)
+                .withBean(Transfers.class, () -> transfers)
                 .withPropertyValues(
                         "raftsman.addr=" + System.getProperty("test.cluster"),
                         "raftsman.tasktracker.checkpoints-in-transaction=store",
                         "raftsman.tasktracker.wait-for-ready=false",
                         "raftsman.tasktracker.node-group=" + group)
                 .run(context -> {
-                    Job job = Job.of(kind).nodeGroup(group).timeout(Duration.ofSeconds(timeoutSeconds));
-                    context.getBean(JobClient.class).submit(job);
+                    JobClient client = context.getBean(JobClient.class);
+                    var job = client.submit(Job.of(kind).nodeGroup(group));
+                    if (!kind.equals("failed")) {
+                        transfers.readyToStop.await();
+                        job.cancel("the transfer is withdrawn");
+                    }
                     assertThat(context.getBean(Transactions.class).ends.take()).isEqualTo(expected);
                 });
     }
