@@ -1,15 +1,14 @@
 #!/usr/bin/env bash
 # Usage: check.sh [--quick]
 #
-# Tests the Java SDK and what stands on it, with a cluster of RAFTSMAN_BINARY: units, an application of Spring Boot, applications of LTS (one on
-# LTS itself too), the README's first job in an empty project with the installed packages, and the commands of the Spring shop's README on a
-# temporary PostgreSQL server. Writes nothing into the checkout. --quick runs only the QUICK_TESTS of the core module.
+# Runs the unit tests of the SDK, the Spring starter and the LTS adapter with a cluster of RAFTSMAN_BINARY. Without --quick, it also compares
+# the adapter with the original LTS, runs the README's first job in an empty project with the installed packages, and runs the commands of
+# the Spring shop's README on a temporary PostgreSQL server. Writes nothing into the checkout.
 set -euo pipefail
 cd "$(dirname "$0")"
 binary="$(realpath "$(command -v "${RAFTSMAN_BINARY:-raftsman}")")"
 # shellcheck source=sdk/java/cache.sh
 . ./cache.sh
-QUICK_TESTS='*ClusterTest,CheckpointsTest,ErrorOriginTest,GateTest,JobTest,JsonTest,RecordingTransportTest,RunnerMethodsTest,SaveAfterStopTest,SecretsTest,TypedJobsTest,WorkflowTest'
 
 "$binary" dev --port 0 > "$out/cluster" 9>&- &
 cluster=$!
@@ -37,25 +36,22 @@ build_and_test() {
         echo "these reports contain skipped tests"
         exit 1
     fi
+    for module in "$out"/*/surefire-reports; do
+        echo "$(basename "${module%/*}"): $(cat "$module"/*.xml | grep -c '<testcase ') passed, 0 failed"
+    done
 }
 
+# The starter is compiled against Spring Boot 4 and also tested with the jars of Spring Boot 3.
+boot3="$out/boot3"
+build -f raftsman-spring-boot-starter/src/test/boot3/pom.xml "$DEPENDENCY_PLUGIN:copy-dependencies" -DoutputDirectory="$boot3"
+
 if [[ ${1:-} == --quick ]]; then
-    # Short runs need less CPU time without the optimising compiler.
-    JAVA_TOOL_OPTIONS="${JAVA_TOOL_OPTIONS:-} -XX:TieredStopAtLevel=1" build_and_test -pl raftsman -Dtest="$QUICK_TESTS" test
+    build_and_test -Dtest.boot3="$boot3" -DexcludedGroups=original-lts test
     exit
 fi
 
 # shellcheck source=sdk/java/raftsman-lts/itself.sh
 . raftsman-lts/itself.sh
-
-# The starter is compiled against Spring Boot 4 and also tested with the jars of Spring Boot 3.
-boot3="$CACHE/boot3"
-pom=raftsman-spring-boot-starter/src/test/boot3/pom.xml
-cmp -s "$pom" "$boot3/pom.xml" || {
-    rm -rf "$boot3"
-    build -f "$pom" org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies -DoutputDirectory="$boot3"
-    cp "$pom" "$boot3/pom.xml"
-}
 
 remove_installed_sdk
 build_and_test -Dlts.itself="$lts" -Dtest.boot3="$boot3" install
@@ -101,7 +97,7 @@ run_program_of() {
 run_program_of reference/cheat-sheet.md Mail "sent to ann"
 
 # The commands of the Spring shop's README. Their build of the SDK reuses the classes in $out.
-MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dmaven.repo.local=$CACHE/repository -Draftsman.out=$out" \
+MAVEN_OPTS="$SHORT_RUN -Dmaven.repo.local=$CACHE/repository -Draftsman.out=$out" \
     env -u RAFTSMAN_ADDR ../../scripts/test/with-postgres.sh ./check-example.sh "$binary" > "$out/log" 2>&1 9>&- || {
     tail -60 "$out/log"
     exit 1

@@ -5,20 +5,21 @@ set -euo pipefail
 cd "$(dirname "$0")"
 # shellcheck source=sdk/java/cache.sh
 . ./cache.sh
+read -ra jvm <<< "${SHORT_RUN//-XX/-J-XX}"
 
 maven -Plint -pl raftsman,raftsman-spring-boot-starter spotless:check
-maven -Plint -pl raftsman test-compile org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath \
+maven -Plint -pl raftsman test-compile "$DEPENDENCY_PLUGIN:build-classpath" \
     -DincludeScope=compile -Dmdep.outputFile="$out/libraries"
 
 # The worker and the client of the fault tests.
 programs=../../jepsen-style-tests/programs/java
 maven -f "$programs/pom.xml" spotless:check
-javac -Werror -Xlint:all,-path -proc:none --release 25 -encoding UTF-8 -d "$out/jst" -cp "$out/raftsman/classes:$(cat "$out/libraries")" \
+javac "${jvm[@]}" -Werror -Xlint:all,-path -proc:none --release 25 -encoding UTF-8 -d "$out/jst" -cp "$out/raftsman/classes:$(cat "$out/libraries")" \
     "$programs"/src/main/java/jst/*.java
 
-javac -Werror -Xlint:all,-path -proc:none --release 25 -encoding UTF-8 -d "$out/sweep" -cp "$out/raftsman/classes:$(cat "$out/libraries")" \
+javac "${jvm[@]}" -Werror -Xlint:all,-path -proc:none --release 25 -encoding UTF-8 -d "$out/sweep" -cp "$out/raftsman/classes:$(cat "$out/libraries")" \
     ../../benches/sweep/programs/java/Program.java
 
-javadoc -quiet -Werror -Xdoclint:all -encoding UTF-8 --release 8 -d "$CACHE/reference" -classpath "$(cat "$out/libraries")" \
+javadoc "${jvm[@]}" -quiet -Werror -Xdoclint:all -encoding UTF-8 --release 8 -d "$CACHE/reference" -classpath "$(cat "$out/libraries")" \
     -sourcepath raftsman/src/main/java io.github.raftsman{,.jackson,.logback,.micrometer,.opentelemetry,.testing}
 echo "Java SDK lint: ok; its API reference is $CACHE/reference/index.html"

@@ -35,6 +35,8 @@
     <maven.compiler.release>25</maven.compiler.release>
     <!-- This also holds in the core module, whose jar is for Java 8. -->
     <maven.compiler.testRelease>25</maven.compiler.testRelease>
+    <!-- The JVM options of the tests. Short runs need much less CPU time with these. -->
+    <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
     <junit.version>6.1.3</junit.version>
     <spring-boot.version>4.2.1</spring-boot.version>
     <error-prone.version>2.54.0</error-prone.version>
@@ -152,6 +154,8 @@
                 <arg>-XDcompilePolicy=simple</arg>
                 <arg>--should-stop=ifError=FLOW</arg>
                 <arg>-Xplugin:ErrorProne</arg>
+                <arg>-J-XX:TieredStopAtLevel=1</arg>
+                <arg>-J-XX:+UseSerialGC</arg>
                 <!-- Error Prone needs access to the compiler's internal packages. -->
                 <arg>-J--add-exports=jdk.compiler/com.sun.tools.javac.api=ALL-UNNAMED</arg>
                 <arg>-J--add-exports=jdk.compiler/com.sun.tools.javac.file=ALL-UNNAMED</arg>

@@ -7,10 +7,10 @@ exec 9> "$CACHE/driver.lock"
 flock 9
 
 libraries="$CACHE/driver-libraries"
+# Starting Maven would add seconds to each build of a driver, which otherwise does nothing if its sources are unchanged.
 cmp -s conformance/pom.xml "$libraries/pom.xml" || {
     rm -rf "$libraries"
-    # It has its own repository, so that it need not wait for check.sh.
-    MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC" mvn -q -B -Dmaven.repo.local="$CACHE/driver-repository" -f conformance/pom.xml \
+    MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC" mvn -q -B -Dmaven.repo.local="$CACHE/repository" -f conformance/pom.xml \
         org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies -DoutputDirectory="$libraries" >&2
     cp conformance/pom.xml "$libraries"
 }

@@ -92,7 +92,6 @@
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
         <configuration>
-          <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
           <systemPropertyVariables>
             <lts.published>${lts.published}/lts.jar</lts.published>
             <raftsman.binary>${raftsman.binary}</raftsman.binary>

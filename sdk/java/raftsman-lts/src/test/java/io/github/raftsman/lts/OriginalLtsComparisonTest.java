@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.TreeSet;
 import java.util.function.Function;
 import java.util.stream.Collectors;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
@@ -14,6 +15,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** Runs an application and a table of scenarios on the original LTS and on Raftsman, both on Java 8, and compares the output. */
 @Timeout(600)
+@Tag("original-lts")
 @EnabledIfSystemProperty(named = "lts.itself", matches = ".+")
 class OriginalLtsComparisonTest {
     private static final String[] JOBS = {
