@@ -2,7 +2,7 @@
 # Usage: check.sh [--quick | FLAGS OF GO TEST, such as -race]
 #
 # Runs the tests and the recipes against RAFTSMAN_BINARY. Then it runs the README's quick start as written, and builds the same
-# program in an empty project that gets the module as a zip from a file proxy. --quick runs only the tests in QUICK_FILES.
+# program in an empty project that gets the module as a zip from a file proxy. --quick runs only the tests and the recipes.
 set -euo pipefail
 RAFTSMAN_BINARY=$(realpath "${RAFTSMAN_BINARY:?set it to the raftsman executable}")
 export RAFTSMAN_BINARY
@@ -10,18 +10,17 @@ cd "$(dirname "$0")"
 PATH=$(./find-go.sh):$PATH
 # The tests mostly wait for the cluster.
 PARALLEL_TESTS=16
-QUICK_FILES=({checkpoint,codec,docs,error_origin,execution,failure,job_handle,outbox,secret_payload,stop,submit,workflow}_test.go)
 VERSION=v0.1.0
 
 module=$(go list -m)
 dependencies=$(go list -m all)
 [ "$dependencies" = "$module" ] || { echo "the SDK must depend only on the standard library, but has: $dependencies" >&2; exit 1; }
-if [ "${1:-}" = --quick ]; then
-    names=$(sed -n 's/^func \(Test[^(]*\).*/\1/p' "${QUICK_FILES[@]}" | paste -s -d '|' -)
-    exec go test -count 1 -vet off -parallel "$PARALLEL_TESTS" -run "^($names)\$" .
-fi
-go test -count 1 -parallel "$PARALLEL_TESTS" "$@" ./...
-go -C recipes test -count 1 "$@" ./...
+quick=
+if [ "${1:-}" = --quick ]; then quick=1; shift; fi
+# lint.sh runs go vet.
+go test -count 1 -vet off -parallel "$PARALLEL_TESTS" "$@" ./...
+go -C recipes test -count 1 -vet off "$@" ./...
+[ -z "$quick" ] || exit 0
 
 # Without a proxy, a step that depends on a published module fails.
 GOPROXY=off ../conformance/quick_start.py .
@@ -31,7 +30,7 @@ trap 'rm -rf "$work"' EXIT
 content=$work/content/$module@$VERSION versions=$work/proxy/$module/@v
 mkdir -p "$content" "$versions"
 # As in a published module, nested modules are left out and the repository's license is added.
-tar -c --exclude ./recipes --exclude ./build . | tar -x -C "$content"
+tar -c --exclude ./recipes --exclude ./tools --exclude ./build . | tar -x -C "$content"
 cp ../../LICENSE "$content"
 (cd "$work/content" && find . -type f | python3 -c '
 import sys, zipfile
