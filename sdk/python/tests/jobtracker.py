@@ -198,7 +198,8 @@ class Leader:
         for execution in [*poll["running"], *poll["owed"]]:
             self.jobs.pop(execution, None)
         if not poll["leave"]:
-            self.changed.wait_for(lambda: self.jobs or self.stops or self.is_unreachable, 0.1)
+            # A stop of an execution that has ended must not end the wait, or the TaskTracker would poll without a pause.
+            self.changed.wait_for(lambda: self.jobs or self.stops.keys() & poll["running"] or self.is_unreachable, 0.1)
         stop = [
             {"execution": execution, "reason": reason, "grace": "100ms"}
             for execution, reason in self.stops.items()
