@@ -15,12 +15,16 @@ esac
 . "$(dirname "$0")/check_support/setup.sh"
 cd "$(dirname "$0")"
 
-# This suite comes first, because it starts a cluster before any test, and so fails soonest with a broken server.
-DJANGO_VERSIONS=$versions django_tests/check.sh
-
+# These two suites mostly wait, so they run side by side, and in more processes than there are cores.
 venv=$(python_env sdk)
-# The tests mostly wait, so there are more processes than cores.
-"$venv/bin/pytest" -q -p forbid_skips --numprocesses 4 --dist loadfile --basetemp "$work/tests"
+env --default-signal=INT "$venv/bin/pytest" -q -p forbid_skips --numprocesses 4 --dist loadfile --basetemp "$work/tests" > "$work/log" 2>&1 &
+unit_tests=$!
+status=0
+# This suite starts a cluster before any test, so it fails at once with a broken server. SIGINT lets pytest stop its own processes.
+DJANGO_VERSIONS=$versions django_tests/check.sh || { status=1; kill -INT "$unit_tests" 2> /dev/null || true; }
+wait "$unit_tests" || status=1
+cat "$work/log"
+[ $status = 0 ] || exit 1
 
 [ $# = 1 ] || ./check-package.sh
 CELERY_VERSIONS=$versions celery_tests/check.sh "${celery_options[@]}"

@@ -13,6 +13,7 @@ for version in $versions; do
         oldest) venv=$(python_env celery-oldest) ;;
         *) echo "invalid version $version in CELERY_VERSIONS; use newest or oldest" >&2; exit 2 ;;
     esac
-    PATH=$venv/bin:$PATH pytest -q -p forbid_skips --numprocesses 3 --basetemp "$work/$version" "$@"
+    # The tests mostly wait, and some for minutes, so an idle process takes tests from a busy one.
+    PATH=$venv/bin:$PATH pytest -q -p forbid_skips --numprocesses 4 --dist worksteal --basetemp "$work/$version" "$@"
     echo "$version Celery: ok"
 done
