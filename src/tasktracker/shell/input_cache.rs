@@ -264,12 +264,14 @@ mod tests {
             inputs.last_mut().unwrap().result = Outcome::mark_as_masked(b"app:****@db".to_vec());
             let link = WorkflowLink::in_memory("w1", Arc::new(InMemory { inputs, ..InMemory::default() }));
             assert_eq!(run(&link, "6.0/0", "echo unlocked").await, "unlocked");
-            for (script, expected) in [
-                ("#!/bin/sh\ncat \"$RAFTSMAN_INPUTS\"; echo done", "held a secret and was masked"),
-                (r#"cat "$(printenv RAFTSMAN_IN""PUTS)""#, "withheld-because-a-result-held-a-secret"),
+            // The last two hide the variable's name, like a command that calls a file.
+            for script in [
+                "#!/bin/sh\ncat \"$RAFTSMAN_INPUTS\"; echo done",
+                r#"grep SUCCEEDED "$(printenv RAFTSMAN_IN""PUTS)""#,
+                "#!/bin/sh\nfile=$(printenv RAFTSMAN_IN''PUTS); cat $file | wc -l; cat $file; echo done",
             ] {
                 let error = try_run(&link, "6.0/0", script).await.unwrap_err();
-                assert!(format!("{error:#}").contains(expected), "{error:#}");
+                assert!(format!("{error:#}").contains("held a secret and was masked"), "{error:#}");
             }
         }
     }

@@ -27,6 +27,7 @@ mod strict;
 mod supervisor;
 #[cfg(target_os = "linux")]
 mod supervisor_pool;
+mod withheld_inputs;
 mod workflow_files;
 
 use std::os::unix::process::ExitStatusExt;
@@ -256,9 +257,13 @@ impl ShellRunner {
             }
         };
         // Releasing the processes removes the directory, so the files are opened first.
+        let inputs = workflow_files.check_inputs();
         let (status, written) = (processes.status(), workflow_files.finish());
         processes.release();
-        let result = self.outcome(status, &context, output)?;
+        let result = self.outcome(status, &context, output);
+        // The missing inputs explain any other failure of the script.
+        inputs?;
+        let result = result?;
         // A wait that has lost a race is no work.
         if run.killed_background().iter().any(|process| !checkpoints.has_open_call(process.pid)) {
             anyhow::bail!(match self.background {

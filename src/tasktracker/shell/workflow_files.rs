@@ -13,6 +13,7 @@ use raftsman_domain::workflow::limits::EMIT_BYTES_MAX;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
 use super::input_cache::{BorrowedCopy, write_inputs};
+use super::withheld_inputs::WithheldInputs;
 use crate::workflow::{MaskedInput, STEP_TEXT_BYTES_MAX, return_step_text};
 use crate::{JobContext, JobError, JobResult, StepParser};
 
@@ -32,6 +33,7 @@ pub(super) struct WorkflowFiles {
     steps: String,
     inputs: String,
     borrowed_inputs: Option<BorrowedCopy>,
+    withheld_inputs: Option<WithheldInputs>,
 }
 
 /// The files that a script has written. They stay readable after their directory is removed.
@@ -44,25 +46,27 @@ pub(super) struct WrittenFiles {
 impl WorkflowFiles {
     /// Chooses the paths and, if the job is a step, writes its inputs.
     ///
-    /// A masked result among them fails a script that names the variable. Any other script runs, because most never read
-    /// their inputs, and gets a path that does not exist.
+    /// A masked result among them fails a script that names the variable. Any other script runs, and fails afterwards
+    /// if it has opened the path.
     pub(super) async fn prepare(
         directory: &str,
         context: &JobContext,
         script: &[u8],
     ) -> JobResult<WorkflowFiles> {
-        let (mut inputs, mut borrowed_inputs) = ("/dev/null".to_owned(), None);
+        let (mut inputs, mut borrowed_inputs, mut withheld_inputs) = ("/dev/null".to_owned(), None, None);
         if context.step().is_some() {
             inputs = format!("{directory}/inputs");
             match Box::pin(write_inputs(&inputs, context)).await {
                 Ok(borrowed) => borrowed_inputs = borrowed,
-                Err(error) if !error.is::<MaskedInput>() => {
-                    return Err(error.context(format!("cannot write ${INPUTS}")));
+                Err(error) => {
+                    let masked: MaskedInput =
+                        error.downcast().with_context(|| format!("cannot write ${INPUTS}"))?;
+                    if String::from_utf8_lossy(script).contains(INPUTS) {
+                        return Err(masked_input_error(&masked));
+                    }
+                    inputs.push_str("-withheld");
+                    withheld_inputs = Some(Box::pin(WithheldInputs::create(inputs.clone(), masked)).await?);
                 }
-                Err(masked) if String::from_utf8_lossy(script).contains(INPUTS) => {
-                    return Err(JobError::fail(format!("the script reads ${INPUTS}, but {masked}")));
-                }
-                Err(_) => inputs.push_str("-withheld-because-a-result-held-a-secret"),
             }
         }
         Ok(WorkflowFiles {
@@ -70,12 +74,21 @@ impl WorkflowFiles {
             steps: format!("{directory}/steps"),
             inputs,
             borrowed_inputs,
+            withheld_inputs,
         })
     }
 
     pub(super) fn variables(&self) -> [(String, String); 3] {
         [(ITEMS, &self.items), (STEPS, &self.steps), (INPUTS, &self.inputs)]
             .map(|(name, path)| (name.to_owned(), path.clone()))
+    }
+
+    /// Fails if the script has tried to read inputs that were withheld.
+    pub(super) fn check_inputs(&self) -> JobResult {
+        match self.withheld_inputs.as_ref().and_then(WithheldInputs::missed) {
+            Some(masked) => Err(masked_input_error(masked)),
+            None => Ok(()),
+        }
     }
 
     /// Returns the inputs to the cache, and opens the files that the script has written, if there are any.
@@ -115,6 +128,10 @@ impl WrittenFiles {
         }
         Ok(())
     }
+}
+
+fn masked_input_error(masked: &MaskedInput) -> anyhow::Error {
+    JobError::fail(format!("the script reads ${INPUTS}, but {masked}"))
 }
 
 fn open(path: &str, variable: &str) -> JobResult<Option<File>> {
