@@ -16,7 +16,7 @@ fn root() -> &'static Path {
 }
 
 /// The files of the type checker and the linter, which are not served.
-const TOOLING: [&str; 4] = ["node_modules", "package.json", "package-lock.json", "tsconfig.json"];
+const TOOLING: [&str; 5] = [".npmrc", "node_modules", "package.json", "package-lock.json", "tsconfig.json"];
 
 fn collect_files(folder: &Path, into: &mut Vec<String>) {
     for entry in std::fs::read_dir(folder).expect("the checkout can be read") {
