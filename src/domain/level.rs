@@ -25,7 +25,7 @@
 //! | 14 | Tokens with several roles; `ChangeScheduleSet`: pruning the schedules of an application |
 //! | 15 | The alarms about blocked, late and skipped work; the queue of notifications; named approvers and their decisions; `finish_within`; the start and duration of runs with steps |
 //! | 16 | `Checkpoint`, `Signal` and `RetryFromStart`: checkpoints, waits and signals; at-most-once runs; fixed delays |
-//! | 17 to 20 | The rules in `src/state_machine/schema/level.rs` |
+//! | 17 to 21 | The rules in `src/state_machine/schema/level.rs` |
 
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
@@ -77,8 +77,10 @@ pub const LONG_IDS: u32 = V0_1_3;
 pub const SECRET_PAYLOADS: u32 = V0_1_3;
 /// The rules and fields of release 0.2.0 apply.
 pub const V0_2_0: u32 = 20;
+/// The rules and fields of release 0.3.0 apply.
+pub const V0_3_0: u32 = 21;
 /// The lowest level at which this release serves. A cluster below it raises its level first, so only `apply` and the readers of
 /// stored data know the lower levels.
-pub const FLOOR: u32 = V0_1_3;
+pub const FLOOR: u32 = V0_2_0;
 /// The highest level that this release supports.
-pub const NEWEST: u32 = V0_2_0;
+pub const NEWEST: u32 = V0_3_0;

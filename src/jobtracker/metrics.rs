@@ -192,8 +192,8 @@ pub const METRICS: &[Metric] = &[
     g(
         "raftsman_outbox_info",
         "outbox, state, scope",
-        "Always 1. `state` is `draining`, `standby` (not the leader), `unreachable`, `claimed` (by another \
-         cluster) or `awaiting_upgrade`. `scope` is a hash of the outbox's node groups and kinds.",
+        "Always 1. `state` is `draining`, `standby` (not the leader), `unreachable` or `claimed` (by another \
+         cluster). `scope` is a hash of the outbox's node groups and kinds.",
     ),
     c("raftsman_outbox_submitted_total", "outbox", "Rows that this process has turned into submits."),
     g(

@@ -6,8 +6,6 @@ use std::time::Duration;
 use raftsman_api::outbox::OutboxSubmitter;
 use raftsman_jobtracker::leader::LeaderHandle;
 use raftsman_jobtracker::{JobTracker, OutboxOptions, OutboxSource, OutboxState, OutboxStatus};
-use raftsman_state_machine::StateMachine;
-use raftsman_state_machine::schema::level::V0_2_0;
 
 use crate::DEVELOPMENT_CLAIM;
 use crate::database::{Database, Driver, in_time};
@@ -66,13 +64,6 @@ impl Supervisor {
 
     async fn lead(&self, leader: LeaderHandle) -> Infallible {
         let submitter = OutboxSubmitter::new(&self.tracker, leader, &self.options);
-        while self.tracker.with_state(StateMachine::feature_level) < V0_2_0 {
-            // A new cluster reaches its level at once, and needs no warning.
-            if !self.tracker.creation().is_pending() {
-                self.set_state(OutboxState::AwaitingUpgrade);
-            }
-            tokio::time::sleep(RETRY_INTERVAL / 10).await;
-        }
         loop {
             match self.connect_and_drain(&submitter).await {
                 DrainError::Database(error) => self.set_unreachable(&error),
@@ -150,9 +141,6 @@ impl Supervisor {
             }
             (OutboxState::Claimed(cluster), _) => {
                 raftsman_log::warn!(%outbox, cluster, "another cluster has claimed the outbox; see `raftsman outbox claim --help`");
-            }
-            (OutboxState::AwaitingUpgrade, _) => {
-                raftsman_log::warn!(%outbox, "the outbox is not drained until `raftsman cluster finish-upgrade`");
             }
         }
     }

@@ -91,7 +91,7 @@ impl RpcError {
     }
 
     /// Returns the roles of which the caller needs one, if the call was denied because it has none of them. It is empty for
-    /// other errors, and for JobTrackers before release 0.1.3.
+    /// other errors.
     pub fn required_roles(&self) -> Vec<&str> {
         let roles = self.violations.iter().filter(|it| self.is_role_list(it));
         roles.flat_map(|it| it.problem.split(',')).collect()

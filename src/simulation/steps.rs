@@ -6,7 +6,7 @@ use raftsman_domain::{JobId, NodeGroup, Position, RunId, Schedule, TaskId};
 use raftsman_state_machine::schema::command::{
     Cancel, JobOperation, JobRef, RaiseLevel, RequestKey, Retry, RetryTarget, SetLimits, Submit, Terminate,
 };
-use raftsman_state_machine::schema::level::NEWEST;
+use raftsman_state_machine::schema::level::{FLOOR, NEWEST};
 use raftsman_state_machine::schema::limits::Limits;
 use raftsman_state_machine::{Command, LogEntry};
 
@@ -109,7 +109,7 @@ impl World {
         }
         let now = self.true_time();
         let mut jobs = jobs::batch(&mut self.rng, now, size);
-        if self.has_failure_handlers && self.machine().feature_level() >= NEWEST {
+        if self.has_failure_handlers && self.machine().feature_level() >= FLOOR {
             jobs.iter_mut()
                 .for_each(|job| super::failure_handlers::add_fields(&mut self.rng, Arc::make_mut(job)));
         }

@@ -203,10 +203,14 @@ impl Tracker {
         }
     }
 
-    /// A TaskTracker with an odd capacity stands for one of release 0.1.3, which declares nothing.
+    /// A TaskTracker with an odd capacity declares nothing, like one that a user has written.
     fn traits(&self) -> TrackerTraits {
-        let is_new = self.capacity.is_multiple_of(2);
-        TrackerTraits { excludes_commands: is_new, fixed_identity: is_new, continues_at_most_once: is_new }
+        let declares = self.capacity.is_multiple_of(2);
+        TrackerTraits {
+            excludes_commands: declares,
+            fixed_identity: declares,
+            continues_at_most_once: declares,
+        }
     }
 
     pub(super) fn die(&mut self) {

@@ -9,10 +9,9 @@ from .values import ApiError, Json
 
 # A real cluster waits for one second. No rule depends on that, and a shorter wait speeds up the suite.
 POLL_WAIT = 0.2
-FEATURE_LEVEL = 19
+FEATURE_LEVEL = 20
 LIMITS = {"result_bytes_max": 65536, "error_bytes_max": 8192, "biz_log_bytes_max": 65536, "terminate_grace": "10s",
-          "error_origin_bytes_max": 256, "samples_per_poll_max": 100, "result_lines_bytes_max": 1000, "progress_message_bytes_max": 256,
-          "accepts_dismissed_results": True}
+          "error_origin_bytes_max": 256, "samples_per_poll_max": 100, "result_lines_bytes_max": 1000, "progress_message_bytes_max": 256}
 
 
 @dataclass

@@ -11,8 +11,7 @@ use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::progress::MESSAGE_BYTES_MAX;
 use raftsman_jobtracker::session_messages::{ExecutionResult, LogLines};
 use raftsman_protocol::truncate_utf8;
-use raftsman_state_machine::schema::level::Rule;
-use raftsman_state_machine::{BaseError, StateMachine, Tables};
+use raftsman_state_machine::{BaseError, Tables};
 
 const WITHHELD: &str = "[withheld, because the JobTracker could not read the job's secret params]";
 
@@ -64,15 +63,10 @@ pub(crate) fn mask_results(
         let masked = mask.map_or(WITHHELD.into(), |mask| mask.overwritten(&outcome.result));
         if has_failed(outcome) {
             outcome.result = masked.into();
-        } else if masked != outcome.result && rejects_masked_results(tracker) {
+        } else if masked != outcome.result {
             outcome.result = Outcome::mark_as_masked(masked);
         }
     }
-}
-
-/// Whether a step that needs a masked result fails. Until then, it would take the asterisks for data.
-pub(crate) fn rejects_masked_results(tracker: &JobTracker) -> bool {
-    Rule::SuccessfulResultsAreMasked.applies_at(tracker.with_state(StateMachine::feature_level))
 }
 
 fn apply(mask: &MaskLookup, text: &mut String) {

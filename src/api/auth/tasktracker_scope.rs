@@ -10,7 +10,6 @@ use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_state_machine::StateMachine;
 use tonic::Status;
 
-use super::masked_output::rejects_masked_results;
 use super::middleware;
 use crate::common::handler_support::storage_error;
 
@@ -60,7 +59,7 @@ impl TrackerScope {
 
     /// Overwrites the secret of the TaskTracker's token, which a script prints with its environment. Other tokens
     /// stay, because a job may have created them.
-    pub(crate) fn mask_own_token(&self, tracker: &JobTracker, results: &mut [ExecutionResult]) {
+    pub(crate) fn mask_own_token(&self, results: &mut [ExecutionResult]) {
         let Some(prefix) = self.token_prefix.as_deref() else { return };
         for ExecutionResult { outcome, .. } in results {
             if !outcome.result.utf8_chunks().any(|chunk| chunk.valid().contains(prefix)) {
@@ -75,9 +74,7 @@ impl TrackerScope {
                     rest[..digits].fill(b'*');
                 }
             }
-            let needs_marker = masked != outcome.result
-                && outcome.action == Action::ExecuteSuccess
-                && rejects_masked_results(tracker);
+            let needs_marker = masked != outcome.result && outcome.action == Action::ExecuteSuccess;
             outcome.result = if needs_marker { Outcome::mark_as_masked(masked) } else { masked.into() };
         }
     }

@@ -229,7 +229,7 @@ impl SessionReader {
             FromTracker::Completed { ref mut results, ref mut lines, .. } => {
                 self.prepare_last_lines(lines);
                 self.scope.strip_foreign_runs(&self.tracker, results);
-                self.scope.mask_own_token(&self.tracker, results);
+                self.scope.mask_own_token(results);
                 mask_results(&self.tracker, results, |execution| {
                     self.has_pushed_secrets.load(Ordering::SeqCst)
                         || self.earlier_executions.contains(&execution)

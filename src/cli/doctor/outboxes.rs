@@ -63,9 +63,6 @@ fn check_state(name: &str, &Report { node, state, metrics, .. }: &Report<'_>) ->
         "claimed" => {
             ("another cluster has claimed its table".into(), "check its URL, or run `raftsman outbox claim`")
         }
-        "awaiting_upgrade" => {
-            ("it is not drained during an upgrade".into(), "run `raftsman cluster finish-upgrade`")
-        }
         "draining" => {
             let [lag, lag_max, rejected] = ["lag_seconds", "lag_max_seconds", "rejected_rows"]
                 .map(|metric| max_sample(metrics, &format!("raftsman_outbox_{metric}{{outbox=\"{name}\"}}")));

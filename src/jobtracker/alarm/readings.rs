@@ -129,12 +129,6 @@ impl ClusterReadings {
     }
 
     fn add_outboxes(&mut self, tracker: &JobTracker) {
-        // Nodes of the previous release do not know these rules.
-        if tracker.with_state(|machine| machine.feature_level())
-            < raftsman_state_machine::schema::level::V0_2_0
-        {
-            return;
-        }
         let statuses = tracker.outboxes().lock();
         let with_status =
             |outbox: &OutboxOptions| Some((outbox.clone(), statuses.get(&outbox.name)?.clone()));

@@ -26,7 +26,7 @@ pub(crate) async fn raise(tracker: JobTracker) {
         let mut has_waited = false;
         while !tracker.has_reached_level_floor() {
             let is_leader = leadership.borrow_and_update().am_leader;
-            // A follower steps in only if the leader does not act, as a leader of release 0.1.3 does not.
+            // A follower steps in only if the leader does not act. A leader of the previous release has a lower floor.
             if is_leader || has_waited {
                 attempt(&tracker, is_leader, &mut reported).await;
             }

@@ -62,8 +62,6 @@ pub enum OutboxState {
     },
     /// The cluster with this id has the claim on the table.
     Claimed(String),
-    /// The cluster's upgrade is not finished.
-    AwaitingUpgrade,
 }
 
 impl OutboxState {
@@ -74,7 +72,6 @@ impl OutboxState {
             OutboxState::Draining => "draining",
             OutboxState::Unreachable { .. } => "unreachable",
             OutboxState::Claimed(_) => "claimed",
-            OutboxState::AwaitingUpgrade => "awaiting_upgrade",
         }
     }
 }

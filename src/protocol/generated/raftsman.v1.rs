@@ -10084,7 +10084,7 @@ pub struct InitRequest {
     /// The client or peer addresses of the initial voters. If empty, the configured addresses (`--join`) are used.
     #[prost(string, repeated, tag = "1")]
     pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The initial feature level. Level 19 lets JobTrackers of release 0.1.3 join the cluster. 0 means the highest level
+    /// The initial feature level. Level 20 lets JobTrackers of release 0.2.0 join the cluster. 0 means the highest level
     /// that all initial voters support.
     #[prost(uint32, tag = "2")]
     pub feature_level: u32,
@@ -19749,9 +19749,6 @@ pub struct Welcome {
     /// The leader's node id, for display.
     #[prost(string, tag = "6")]
     pub leader: ::prost::alloc::string::String,
-    /// Whether every JobTracker accepts a `heartbeat_only` poll for this session.
-    #[prost(bool, tag = "7")]
-    pub accepts_heartbeat_polls: bool,
 }
 /// The limits that a TaskTracker must observe.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -19782,9 +19779,6 @@ pub struct SessionLimits {
     /// The maximum size of a progress message in bytes.
     #[prost(uint32, tag = "8")]
     pub progress_message_bytes_max: u32,
-    /// Whether a result may have `dismissed`.
-    #[prost(bool, tag = "9")]
-    pub accepts_dismissed_results: bool,
 }
 /// Rejects a Hello. The session is not attached.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -19967,7 +19961,6 @@ pub struct ExecutionResult {
     #[prost(message, repeated, tag = "11")]
     pub lines: ::prost::alloc::vec::Vec<BizLogLine>,
     /// With EXECUTE_FAILED: if true, the failure was expected, so the run ends FAILED and already dismissed, without an alarm.
-    /// Send it only while `SessionLimits.accepts_dismissed_results` is true.
     #[prost(bool, tag = "12")]
     pub dismissed: bool,
 }

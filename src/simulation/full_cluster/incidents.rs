@@ -8,7 +8,7 @@ use raftsman_domain::{Millis, NodeGroup, Scope};
 use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::command::bulk::CancelJobs;
 use raftsman_state_machine::schema::command::{PauseQueue, ResumeQueue};
-use raftsman_state_machine::schema::level::V0_1_3;
+use raftsman_state_machine::schema::level::FLOOR;
 use raftsman_state_machine::schema::pause::{ClusterPause, PauseCluster, PauseQueueUntil, ResumeCluster};
 
 use super::world::World;
@@ -29,7 +29,7 @@ pub(super) enum PauseTarget {
 impl World {
     /// Pauses for `duration` or, without one, until a resume.
     pub(super) fn pause(&mut self, target: PauseTarget, duration: Option<Ms>) {
-        if self.feature_level() < V0_1_3 {
+        if self.feature_level() < FLOOR {
             return;
         }
         self.covered(if duration.is_some() { "pauses with an end" } else { "pauses without an end" });
@@ -53,7 +53,7 @@ impl World {
     pub(super) fn resume(&mut self, target: PauseTarget) {
         match target {
             PauseTarget::Group(index) => self.resume_group(group(index)),
-            PauseTarget::Cluster if self.feature_level() < V0_1_3 => {}
+            PauseTarget::Cluster if self.feature_level() < FLOOR => {}
             PauseTarget::Cluster => {
                 let resume = ResumeCluster { scope: ClusterPause::Groups, by: "operator".to_owned() };
                 self.schedule_call(Command::ResumeCluster(resume), false);
@@ -75,7 +75,7 @@ impl World {
     }
 
     pub(super) fn cancel_in_bulk(&mut self) {
-        if self.feature_level() < V0_1_3 {
+        if self.feature_level() < FLOOR {
             return;
         }
         let recent = self.clients.known.iter().rev().take(CANCELLED_JOBS_MAX);

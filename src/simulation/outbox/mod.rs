@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobSpec, Millis, NodeGroup, OnConflict, OutboxName, TaskId};
 use raftsman_state_machine::schema::command::{RequestKey, SetLimits, Submit};
-use raftsman_state_machine::schema::level::NEWEST;
+use raftsman_state_machine::schema::level::FLOOR;
 use raftsman_state_machine::schema::limits::Limits;
 use raftsman_state_machine::schema::outbox::{ConfirmOutbox, FromOutbox, OutboxRowId};
 use raftsman_state_machine::schema::reply::SubmitReply;
@@ -90,9 +90,6 @@ fn simulate(seed: u64) -> Result<Outbox, CheckFailure> {
         }
     }
     world.end()?;
-    if world.levels.last() < NEWEST {
-        return Ok(outbox);
-    }
     world.run_until(world.now.max(outbox.down_until))?;
     // A drain that starts afresh must not depend on what the last one knew.
     outbox.phase = Phase::Read;
@@ -126,7 +123,7 @@ impl Outbox {
         {
             self.count("rows discarded");
         }
-        if world.now < self.down_until || world.machine().feature_level() < NEWEST {
+        if world.now < self.down_until || world.machine().feature_level() < FLOOR {
             return;
         }
         self.phase = match std::mem::take(&mut self.phase) {

@@ -5,10 +5,8 @@ use std::ops::Bound;
 use raftsman_domain::{JobId, JobSet, NodeGroup, Scope, TaskId};
 
 use super::job_set::StoredJob;
-use crate::Command;
-use crate::schema::command::task_holder::{IfHolder, TaskHolder};
+use crate::schema::command::task_holder::TaskHolder;
 use crate::schema::key::Key;
-use crate::schema::level::V0_2_0;
 use crate::schema::row::{JobRow, Row};
 use crate::schema::schedule_set::{Declarer, ScheduleRef};
 use crate::tables::base_store::BaseError;
@@ -39,11 +37,6 @@ impl Rows<'_> {
     pub fn task_holder(&self, group: &NodeGroup, task: &TaskId) -> Result<TaskHolder, BaseError> {
         let Some(id) = self.find_job(group, task)? else { return Ok(TaskHolder::None) };
         Ok(StoredJob::read(self, id)?.map_or(TaskHolder::None, |job| job.as_holder()))
-    }
-
-    /// Returns the command to propose. Until an upgrade is finished, the holder cannot be checked a second time.
-    pub fn checking_holder(&self, command: IfHolder) -> Command {
-        if self.meta().feature_level >= V0_2_0 { Command::IfHolder(command) } else { *command.inner }
     }
 
     /// Looks up a task key that a process declares.

@@ -8,9 +8,7 @@ use raftsman_domain::{JobId, Parent, RunId, Workflow};
 
 use super::job_view::JobView;
 use super::lookup::{Page, RunState, RunView};
-use crate::schema::command::{Cancel, Command};
 use crate::schema::key::Key;
-use crate::schema::level::V0_2_0;
 use crate::schema::row::{ActiveRun, Row};
 use crate::schema::workflow::{
     ChildLink, ChildRow, Decision, ReplacedStep, StepRow, TreePart, WorkflowId, WorkflowRow,
@@ -139,11 +137,6 @@ impl Rows<'_> {
         let Some(step) = workflow.as_ref().and_then(|row| row.step(&parent.step)) else { return Ok(None) };
         let row = self.child(id, step.slot, parent.index)?.filter(|row| row.job == child);
         Ok(row.and_then(|row| row.extension.decision.as_deref().cloned()))
-    }
-
-    /// Returns the command that rejects an approval. Until the upgrade is finished, that is a plain cancel.
-    pub fn rejecting(&self, cancel: Cancel) -> Command {
-        if self.meta().feature_level >= V0_2_0 { Command::Reject(cancel) } else { Command::Cancel(cancel) }
     }
 
     /// Returns the nearest ancestor of a child whose job is suspended.

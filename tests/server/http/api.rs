@@ -210,7 +210,6 @@ async fn a_tasktracker_and_a_jobclient_need_nothing_but_json() {
         expected
     );
     feedback_poll["heard"] = json!([feedback["run_id"]]);
-    // The old path reaches the same call.
-    assert_eq!(post(address, "/v1/hear", &feedback_poll).await.json()["feedback"], json!([]));
+    assert_eq!(post(address, "/v1/poll-feedback", &feedback_poll).await.json()["feedback"], json!([]));
     cluster.stop().await;
 }

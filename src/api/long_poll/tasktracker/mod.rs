@@ -196,7 +196,7 @@ impl TaskTrackerPolls {
                 return Ok(acks);
             }
             scope.strip_foreign_runs(&self.tracker, &mut parsed);
-            scope.mask_own_token(&self.tracker, &mut parsed);
+            scope.mask_own_token(&mut parsed);
             // An overloaded cluster or a low disk rejects lines, which must not hold the results back.
             let _dropped = sessionless::store_lines(&self.tracker, &key, lines).await;
             sessionless::complete(&self.tracker, &key, parsed).await

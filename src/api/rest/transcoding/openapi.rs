@@ -19,17 +19,12 @@ const EXCLUSIVE_PARAMETERS: [&str; 2] = ["filter.job_id", "filter.run_id"];
 /// The operation ids that are not named after their calls.
 const OPERATION_IDS: [(&str, &str); 2] =
     [("/v1/poll-feedback", "PollFeedback"), ("/v1/jobs/bulk", "BulkJobAction")];
-/// The SDKs of release 0.1.3 call this route instead of `/v1/poll-feedback`.
-const UNLISTED_ROUTE: &str = "/v1/hear";
 
 fn document() -> Value {
     let (mut paths, mut named) = (BTreeMap::<String, BTreeMap<String, Value>>::new(), BTreeSet::new());
     let mut types = Schemas::default();
     for rule in &RULES.0 {
         let (path, in_path) = template(rule);
-        if path == UNLISTED_ROUTE {
-            continue;
-        }
         let own_id = OPERATION_IDS.iter().find(|(route, _)| *route == path);
         let id = own_id.map_or_else(|| operation_id(rule), |(_, id)| (*id).to_owned());
         assert!(named.insert(id.clone()), "duplicate operation id {id}");
@@ -431,5 +426,4 @@ fn operation_ids_are_stable_and_the_route_for_old_sdks_is_unlisted() {
     let paths = &document()["paths"];
     assert_eq!(paths["/v1/poll-feedback"]["post"]["operationId"], "PollFeedback");
     assert_eq!(paths["/v1/jobs/bulk"]["post"]["operationId"], "BulkJobAction");
-    assert!(paths.get(UNLISTED_ROUTE).is_none());
 }

@@ -227,11 +227,6 @@ mod tests {
     }
 
     #[test]
-    fn feedback_route_of_the_previous_sdks_is_served() {
-        assert_eq!(found(Method::POST, "/v1/hear"), found(Method::POST, "/v1/poll-feedback"));
-    }
-
-    #[test]
     fn path_maps_to_call_and_field_values() {
         assert_eq!(found(Method::GET, "/v1/jobs"), "ListJobs");
         assert_eq!(found(Method::GET, "/v1/jobs/42.0"), "GetJob job_id=42.0");

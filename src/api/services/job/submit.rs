@@ -100,9 +100,6 @@ pub(crate) fn validate(
     if continues_cron {
         spec.extension.keeps_position = true;
     }
-    if spec.extension.counts_skipped && tracker.with_state(|it| it.tables().counts_skipped_by_default()) {
-        spec.extension.counts_skipped = false;
-    }
     schedule_check::check(tracker, &spec, now)?;
     check_mistakes(tracker, &spec)?;
     Ok(with_actor(JobSpec { submitted_by: submitter.to_owned(), ..spec }))

@@ -136,11 +136,7 @@ fn checked_patch(
     paths: &BTreeSet<String>,
 ) -> Result<JobPatch, Vec<FieldError>> {
     let now = tracker.now();
-    let mut patch = patch(current, values, paths, now)?;
-    patch
-        .extension
-        .counts_skipped
-        .take_if(|_| tracker.with_state(|machine| machine.tables().counts_skipped_by_default()));
+    let patch = patch(current, values, paths, now)?;
     let Ok(updated) = patch.applied_to(current) else { return Ok(patch) };
     if schedule_check::changes_timing(current, &updated) {
         schedule_check::check(tracker, &updated, now)?;

@@ -301,13 +301,7 @@ impl Planner<'_> {
                 (parse_job(job, self.now).ok().filter(|_| has_valid_cron), violations)
             }
         };
-        let mut spec = spec.map(|spec| JobSpec { submitted_by: self.submitter.clone(), ..spec });
-        if let Some(spec) =
-            spec.as_mut().filter(|it| it.extension.counts_skipped && rows.counts_skipped_by_default())
-        {
-            spec.extension.counts_skipped = false;
-        }
-        (spec, violations)
+        (spec.map(|spec| JobSpec { submitted_by: self.submitter.clone(), ..spec }), violations)
     }
 
     /// Plans one definition. For a caller who may only read, the plan does not depend on the stored secret

@@ -57,8 +57,7 @@ pub(super) async fn decide_and_propose(
         let Some(inner) = decide(&stored)?.map(Box::new) else { return Ok((stored, None)) };
         let command =
             IfHolder { node_group: group.clone(), task_id: task.clone(), holder: stored.holder, inner };
-        let command = tracker.with_state(|machine| machine.tables().checking_holder(command));
-        let done = propose_command(tracker, command).await?;
+        let done = propose_command(tracker, Command::IfHolder(command)).await?;
         if !matches!(done.reply, Reply::Rejected(Rejection::Precondition(_))) {
             return Ok((stored, Some(done)));
         }

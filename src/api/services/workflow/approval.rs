@@ -9,7 +9,7 @@ use raftsman_protocol::pb;
 use raftsman_state_machine::query::steps::StepsView;
 use raftsman_state_machine::schema::command::Cancel;
 use raftsman_state_machine::schema::reply::{CancelReply, Rejection};
-use raftsman_state_machine::{BaseError, Reply, Rows, RunState};
+use raftsman_state_machine::{BaseError, Command, Reply, Rows, RunState};
 use tonic::Status;
 
 use super::explainer::Explainer;
@@ -42,8 +42,7 @@ pub(super) async fn reject(
     let reason = parse_reason(&request.reason)?;
     let key = request_key(request.idempotency.take(), "reject", &request)?;
     let cancel = Cancel { request: key, job: parse_job_ref(Some(request.job_id), None)?, reason };
-    let command = tracker.with_state(|machine| machine.tables().rejecting(cancel));
-    let done = propose_command(tracker, command).await?;
+    let done = propose_command(tracker, Command::Reject(cancel)).await?;
     let rejection = match &done.reply {
         Reply::Cancelled(CancelReply::Cancelled(job) | CancelReply::CancelRequested(job)) => {
             return Ok(pb::RejectResponse { job_id: job.to_string(), committed: commit_info(&done) });

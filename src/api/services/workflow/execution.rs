@@ -21,7 +21,6 @@ use raftsman_state_machine::{BaseError, Command, Reply, Rows, StateMachine, Tabl
 use tonic::Status;
 
 use super::steps::child_state;
-use crate::auth::masked_output::rejects_masked_results;
 use crate::auth::stored_secrets::check_emit;
 use crate::auth::tasktracker_scope::TrackerScope;
 use crate::common::handler_support::{
@@ -106,12 +105,9 @@ pub(crate) async fn emit(tracker: &JobTracker, request: pb::EmitRequest) -> Resu
     let claim = Claim::parse(tracker, &request.node_group, &request.identity, request.execution)?;
     let command = parse_emit(request).map_err(invalid_argument)?;
     claim.verify(tracker).await?;
-    if rejects_masked_results(tracker) {
-        let spec =
-            tracker.read(|machine| claim.spec(machine.tables())).map_err(|error| storage_error(&error))?;
-        let spec = spec.ok_or_else(|| claim.rejection())?;
-        check_emit(&spec, &command).map_err(|error| invalid_argument(vec![error]))?;
-    }
+    let spec = tracker.read(|machine| claim.spec(machine.tables())).map_err(|error| storage_error(&error))?;
+    let spec = spec.ok_or_else(|| claim.rejection())?;
+    check_emit(&spec, &command).map_err(|error| invalid_argument(vec![error]))?;
     let done = propose_command(tracker, Command::Emit(command)).await?;
     let Reply::Emitted(items) = done.reply else { return Err(reply_error(&done)) };
     Ok(pb::EmitResponse { items, feature_level: tracker.with_state(StateMachine::feature_level) })

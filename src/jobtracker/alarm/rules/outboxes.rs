@@ -24,7 +24,7 @@ pub(super) fn check(findings: &mut Findings<'_>, options: &OutboxOptions, status
             );
             raise(AlarmRule::OutboxClaimed, 1, text);
         }
-        OutboxState::Standby | OutboxState::Draining | OutboxState::AwaitingUpgrade => {}
+        OutboxState::Standby | OutboxState::Draining => {}
     }
     let Some(survey) = &status.survey else { return };
     if let Some((sequence, error)) = &survey.first_rejected {

@@ -91,8 +91,6 @@ pub struct LeaderState {
     planning: bool,
     /// The sessions for which `TrackerOffline` has been proposed.
     ending: BTreeSet<SessionId>,
-    /// The sessions whose traits are not stored, because their hello came before the upgrade was finished.
-    ignored_traits: BTreeSet<SessionId>,
     /// The sessions that the tables show as stopping once the queued commands are applied.
     stopping: BTreeSet<SessionId>,
     deliveries: Deliveries,
@@ -140,7 +138,6 @@ impl LeaderState {
             needs_plan: true,
             planning: false,
             ending: BTreeSet::new(),
-            ignored_traits: BTreeSet::new(),
             stopping: BTreeSet::new(),
             deliveries: Deliveries::default(),
             feedback: FeedbackDelivery::new(now),
@@ -242,7 +239,6 @@ impl LeaderState {
             }
         }
         self.limit_quarantine_stalls(now);
-        self.request_traits(now);
         self.retry_waiting_hellos(now);
         self.fail_timed_out_feedback(now);
         if self.cleanup.is_due(now) && !(self.can_search() && self.cleanup.want_search(now)) {

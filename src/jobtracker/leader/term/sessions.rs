@@ -57,11 +57,12 @@ impl LeaderState {
     /// Proposes the command that opens or resumes a session.
     pub(super) fn propose_online(&mut self, pending: PendingSession) {
         let hello = &pending.hello;
-        let mut extension = OnlineExtension { process: hello.process, ..OnlineExtension::default() };
-        if self.stores_traits() {
-            (extension.traits, extension.secret_kinds) = (hello.traits, hello.secret_kinds.clone());
-            extension.handler_kinds = hello.handler_kinds.clone();
-        }
+        let extension = OnlineExtension {
+            process: hello.process,
+            traits: hello.traits,
+            secret_kinds: hello.secret_kinds.clone(),
+            handler_kinds: hello.handler_kinds.clone(),
+        };
         let online = TrackerOnline {
             node_group: hello.node_group.clone(),
             identity: hello.identity.clone(),
@@ -342,7 +343,6 @@ impl LeaderState {
     fn close_stream(&mut self, session: SessionId) -> Option<OpenStream> {
         let stream = self.streams.remove(&session)?;
         self.by_stream.remove(&stream.number);
-        self.ignored_traits.remove(&session);
         Some(stream)
     }
 
@@ -378,12 +378,8 @@ impl LeaderState {
         let held: BTreeSet<ExecutionId> = hello.running.union(&hello.unacknowledged).copied().collect();
         send(&outbox, ToTracker::Welcome { session, term: self.term });
         let (mut traits, mut continuing) = (TrackerTraits::NONE, Vec::new());
-        let mut has_declared_kinds = true;
         if let Some(row) = machine.tables().tracker_row(&hello.node_group, &hello.identity)? {
             traits = row.extension.traits;
-            has_declared_kinds =
-                hello.secret_kinds.iter().all(|kind| row.extension.secret_kinds.contains_key(kind))
-                    && hello.handler_kinds.is_subset(&row.extension.handler_kinds);
             for &(execution, run) in &row.extension.lost_executions {
                 if hello.running.contains(&execution) && machine.tables().may_continue(run, execution)? {
                     continuing.push((execution, run));
@@ -454,9 +450,6 @@ impl LeaderState {
             },
         );
         self.by_stream.insert(stream, session);
-        if hello.traits != traits || !has_declared_kinds {
-            self.ignored_traits.insert(session);
-        }
         drop(machine);
         self.propose_stopping(TrackerStopping { session, stopping: hello.draining });
         self.dirty.insert(hello.node_group);

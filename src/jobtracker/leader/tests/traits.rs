@@ -2,8 +2,7 @@
 
 use raftsman_domain::{ExecutionId, JobSpec, Kind, RunId, TrackerTraits};
 use raftsman_state_machine::Command;
-use raftsman_state_machine::schema::command::{JobOperation, JobRef, RaiseLevel, RequestKey};
-use raftsman_state_machine::schema::level::{FLOOR, NEWEST};
+use raftsman_state_machine::schema::command::{JobOperation, JobRef, RequestKey};
 use raftsman_state_machine::schema::row::FinalState;
 use tokio::sync::mpsc;
 
@@ -61,45 +60,25 @@ fn command_goes_only_to_a_tasktracker_that_does_not_exclude_it() {
 }
 
 #[test]
-fn secret_kinds_take_effect_when_the_upgrade_is_finished() {
-    let mut term = Term::begin_at(FLOOR);
-    term.secret_kinds = [job("a").kind].into();
-    let is_hidden = |term: &mut Term, inbox: &mut mpsc::Receiver<ToTracker>, task: &str| {
-        term.submit_jobs(vec![job(task)]);
-        let machine = term.machine.read();
-        let (run, _) = machine.tables().indexes().execution(*pushed(inbox).last().unwrap()).unwrap();
-        machine.tables().job_row(run.job).unwrap().unwrap().spec.extension.secret_payload
-    };
-    let (_, mut inbox) = term.hello(&[]);
-    assert!(term.commit().iter().all(|command| command.level() <= FLOOR));
-    assert!(!is_hidden(&mut term, &mut inbox, "a"));
-
-    term.propose(Command::RaiseLevel(RaiseLevel { to: NEWEST }));
-    term.wait(1);
-    assert!(matches!(inbox.try_recv(), Ok(ToTracker::Rejected(_))), "the TaskTracker must send a new hello");
+fn declarations_of_a_resumed_session_take_effect() {
+    let mut term = Term::begin();
     let (_, mut inbox) = term.hello(&[]);
     term.commit();
-    assert!(is_hidden(&mut term, &mut inbox, "b"));
-}
-
-#[test]
-fn traits_take_effect_when_the_upgrade_is_finished() {
-    let mut term = Term::begin_at(FLOOR);
-    term.traits = ALL;
-    let (_, mut inbox) = term.hello(&[]);
-    assert!(term.commit().iter().all(|command| command.level() <= FLOOR));
     term.submit_jobs(vec![command("a")]);
     let running = pushed(&mut inbox);
-    assert_eq!(running.len(), 1, "a replica of the previous release would dispatch it");
+    assert_eq!(running.len(), 1);
 
-    term.propose(Command::RaiseLevel(RaiseLevel { to: NEWEST }));
-    term.wait(1);
-    assert!(matches!(inbox.try_recv(), Ok(ToTracker::Rejected(_))), "the TaskTracker must send a new hello");
+    // The session is as a cluster below the floor has stored it, which ignored both declarations.
+    (term.traits, term.secret_kinds) = (ALL, [job("b").kind].into());
     let (_, mut inbox) = term.hello(&running);
     term.commit();
-    term.submit_jobs(vec![command("b")]);
+    term.submit_jobs(vec![command("c")]);
     assert_eq!(pushed(&mut inbox), []);
-    assert!(term.machine.read().tables().indexes().execution(running[0]).is_some());
+    term.submit_jobs(vec![job("b")]);
+    let machine = term.machine.read();
+    let (run, _) = machine.tables().indexes().execution(pushed(&mut inbox)[0]).unwrap();
+    assert!(machine.tables().job_row(run.job).unwrap().unwrap().spec.extension.secret_payload);
+    assert!(machine.tables().indexes().execution(running[0]).is_some());
 }
 
 #[test]

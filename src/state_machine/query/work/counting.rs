@@ -26,9 +26,4 @@ impl Rows<'_> {
     pub fn counting(&self, spec: &JobSpec) -> Counting {
         Counting::of(self.meta().feature_level, spec)
     }
-
-    /// Whether skipped occurrences count without being asked to, so that `counts_skipped` need not and cannot be stored.
-    pub fn counts_skipped_by_default(&self) -> bool {
-        !Rule::SkippedOccurrencesDoNotCount.applies_at(self.meta().feature_level)
-    }
 }

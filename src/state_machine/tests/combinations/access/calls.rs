@@ -17,7 +17,7 @@ use crate::schema::command::{
 };
 use crate::schema::command_table::CommandKind as Kind;
 use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
-use crate::schema::level::{CHECKPOINTS, Rule};
+use crate::schema::level::{CHECKPOINTS, Rule, V0_2_0};
 use crate::schema::pause::SuspendWith;
 use crate::schema::schedule_set::{ChangeScheduleSet, MembershipChange, ScheduleRef};
 use crate::schema::workflow::{RetrySteps, StepChoices};
@@ -104,8 +104,8 @@ impl World {
             Kind::Dismiss => Command::Dismiss(Dismiss { request, run: RunRef::Id(run), reason }),
             Kind::StopWorkflow => Command::StopWorkflow(Terminate { request, run, reason }),
             Kind::Terminate => terminate(run),
-            Kind::Cancel if uses_checkpoints => {
-                self.fixture.machine.tables().rejecting(Cancel { request, job: JobRef::Id(job), reason })
+            Kind::Cancel if uses_checkpoints && self.fixture.machine.feature_level() >= V0_2_0 => {
+                Command::Reject(Cancel { request, job: JobRef::Id(job), reason })
             }
             Kind::Cancel => cancel(job),
             Kind::Suspend
