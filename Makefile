@@ -28,6 +28,9 @@ QUICK_PACKAGES := --workspace $(foreach package,jepsen-style-tests raftsman-fuzz
 FAULT_BINARIES = "$(CARGO_TARGET_DIR)/failpoints"
 # The seed of real cluster tests and of HTTP fuzzing. It is fixed, so that a failure is caused by the commit.
 SEED ?= 7
+TEST_UPGRADE = tests/released/test-upgrade.sh $(or $(BINARY),$(RAFTSMAN)) "$(DEBUG)/jst"
+# RELEASE=1 packages the binary without the slowest compression.
+LONG_CHECK = RELEASE=1 BINARY=$(or $(BINARY),$(RAFTSMAN)) scripts/test/long-check.sh
 
 # The commit that the binary reports. Only src/main.rs reads it, so a new commit does not recompile the library.
 ifndef RAFTSMAN_COMMIT
@@ -40,11 +43,11 @@ unexport MAKEFLAGS
 .PHONY: help help-all
 .PHONY: dev demo build test test-rest lint fix install setup
 .PHONY: proto docs package release
-.PHONY: test-all rehearse advisories check-targets
-.PHONY: test-slow test-combinations test-upgrade-all test-console test-sdk test-celery test-celery-upstream test-examples test-http-calls test-outbox test-outbox-faults test-upgrade test-package test-containers test-monitoring test-git long
-.PHONY: jepsen jepsen-long jepsen-coverage simulation liveness test-damage failpoints planted soak fuzz fuzz-http
-.PHONY: bench
-.PHONY: jepsen-simulated jepsen-clusters dist clippy test-runner debug-binary jst fault-binaries simulation-binary
+.PHONY: test-sdk test-console bench check-sdks check-console check-faults check-packages
+.PHONY: test-released test-released-sdks test-upgrade test-slow jepsen-clusters jepsen-simulated jepsen-coverage failpoints test-damage
+.PHONY: test-outbox test-outbox-faults test-http-calls fuzz-http test-monitoring test-package test-containers rehearse test-git test-examples
+.PHONY: simulation liveness long combinations soak fuzz planted celery-upstream advisories check-targets
+.PHONY: dist clippy runner debug-binary jst fault-binaries simulation-binary
 .DEFAULT_GOAL := help
 
 # Prints each "##@" heading and each target with a "##" description, in the order of this file.
@@ -54,7 +57,7 @@ LIST_TARGETS = awk -F ':.*\#\# ' -v target=$@ 'target == "help" && /^\# `make he
 
 help:
 	@$(LIST_TARGETS)
-	@printf '\n`make help-all` also lists the targets for packages, longer tests and fault injection.\n'
+	@printf '\n`make help-all` also lists the targets for packages, the parts of these checks, and the manual checks.\n'
 
 help-all:
 	@$(LIST_TARGETS)
@@ -84,10 +87,10 @@ setup: ## install missing system packages, and fetch or build RocksDB once for p
 
 ##@ Check a change
 
-test: test-runner ## run the quick tests, which need no root (or chosen ones: ONLY=part of a name, CRATE=a folder of src)
+test: runner ## run the quick tests, which need no root (or chosen ones: ONLY=part of a name, CRATE=a folder of src)
 	"$(DEBUG)/run-tests" $(if $(ONLY)$(CRATE),$(ONLY) -- --tests $(PACKAGES),--quick $(SUITES) -- --tests $(QUICK_PACKAGES))
 
-test-rest: test-runner ## run the other Rust tests of CI, and all seeds of the generated tests
+test-rest: runner ## run the other Rust tests of CI, and all seeds of the generated tests
 	"$(DEBUG)/run-tests" --rest $(SUITES) -- --tests
 	"$(DEBUG)/run-tests" --rest $(SUITES) --slow --jobs $(or $(JOBS),2) -- --tests
 	cargo test --doc
@@ -123,18 +126,22 @@ test-sdk: $(if $(BINARY),,build) setup ## run the conformance tests on every pac
 test-console: $(if $(BINARY),,build) ## test the console in a browser (BINARY=, PARTS="common-tasks pages")
 	scripts/test/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
 
-test-upgrade: $(if $(BINARY),,build) jst ## check the data of all releases and the upgrade from the previous one; needs root (BINARY=, PARTS="fixtures rust")
-	scripts/test/setup-faults.sh
-	tests/released/test-upgrade.sh $(or $(BINARY),$(RAFTSMAN)) "$(DEBUG)/jst" $(PARTS)
-
-# The parts run one at a time, and a failure does not stop the later ones.
-LONG_CHECKS := test-slow test-upgrade-all test-sdk test-celery test-examples test-console test-package test-containers rehearse \
-	test-http-calls test-outbox-faults test-monitoring fuzz-http test-damage jepsen-clusters jepsen-coverage failpoints
-test-all: build ## run the checks that do not fit into .ci/run; needs root
-	$(MAKE) --keep-going -o build $(LONG_CHECKS) RELEASE=1 RUNS=20
-
 bench: ## run a benchmark of benches/README.md, or list them (NAME=, ARGS=, BINARY=, PROFILE=)
 	@benches/run.sh "$(NAME)" $(ARGS)
+
+##@ Long checks (all need root; BINARY= tests that binary instead of the one of `make build`)
+
+check-sdks: $(if $(BINARY),,build) ## the SDKs, Celery, Django, Spring and LTS
+	$(LONG_CHECK) test-sdk test-released-sdks
+
+check-console: $(if $(BINARY),,build) ## the console, the HTTP API behind it, and the dashboard
+	$(LONG_CHECK) test-console fuzz-http test-monitoring
+
+check-faults: $(if $(BINARY),,build) simulation-binary fault-binaries ## faults and upgrades; required for a change to the state machine, Raft or sessions
+	$(LONG_CHECK) test-slow jepsen-simulated test-upgrade jepsen-coverage failpoints test-damage test-outbox-faults test-http-calls
+
+check-packages: $(if $(BINARY),,build) ## packages, containers, the release and the example applications
+	$(LONG_CHECK) test-package test-containers rehearse test-git test-examples
 
 # `make help` stops here.
 
@@ -146,88 +153,76 @@ package: $(BUILD_PACKAGED) ## build a Debian package and an archive (RELEASE=1: 
 release: $(BUILD_PACKAGED) ## build those, the SDK packages and a wheel with the binary into target/package, with checksums (RELEASE=1, BINARY=)
 	$(if $(RELEASE),LEVEL=1) packaging/release.sh $(PACKAGED) "$(CARGO_TARGET_DIR)/package"
 
-rehearse: $(if $(BINARY),,build) ## publish the last commit to registries on loopback, and run a job with each package; needs root (BINARY=, PARTS="npm go")
-	packaging/rehearse.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
+##@ Parts of CI and of the long checks
 
-##@ More tests (times exclude the build)
+test-released: $(if $(BINARY),,build) ## open the data of all releases, and run the programs of the previous one (BINARY=, PARTS="fixtures rust")
+	$(TEST_UPGRADE) $(PARTS)
 
-test-slow: test-runner ## run all Rust tests that are marked slow (ONLY=, CRATE=, JOBS=2)
-	"$(DEBUG)/run-tests" --slow --jobs $(or $(JOBS),2) $(ONLY) -- --tests $(PACKAGES)
+test-released-sdks: $(if $(BINARY),,build) ## run the Rust SDK and the Celery worker of the previous release (BINARY=)
+	$(TEST_UPGRADE) rust-released celery-released
 
-test-combinations: setup ## run the generated tests of feature combinations on many more cases; 20 min (SEEDS=10000)
-	RAFTSMAN_SEEDS=$(or $(SEEDS),10000) cargo test --lib combinations::
+test-upgrade: $(if $(BINARY),,build) jst ## upgrade a busy cluster from the previous release, and roll it back; needs root (BINARY=)
+	scripts/test/setup-faults.sh
+	$(TEST_UPGRADE) rolling
 
-test-celery: $(if $(BINARY),,build) ## take workers of each supported Celery version through all scenarios; 55 CPU min (BINARY=)
-	RAFTSMAN_BINARY="$$(realpath $(or $(BINARY),$(RAFTSMAN)))" sdk/python/celery_tests/check.sh --full
+test-slow: runner ## run the slow Rust tests that CI leaves out (or chosen slow ones: ONLY=, CRATE=; JOBS=2)
+	"$(DEBUG)/run-tests" --jobs $(or $(JOBS),2) $(if $(ONLY)$(CRATE),--slow $(ONLY),--long $(SUITES)) -- --tests $(PACKAGES)
 
-test-celery-upstream: $(if $(BINARY),,build) ## download Celery's integration tests, and compare Raftsman with the Redis broker; 30 min (BINARY=)
-	RAFTSMAN_BINARY="$$(realpath $(or $(BINARY),$(RAFTSMAN)))" sdk/python/celery_tests/upstream/run.sh
+jepsen-clusters: $(if $(BINARY),,build) jst ## run a sample of the workloads on real clusters under faults; needs root (BINARY=, SEED=, RUNS=2)
+	scripts/test/setup-faults.sh
+	"$(DEBUG)/jst" ci --runs $(or $(RUNS),2) --seed $(SEED) --binary $(or $(BINARY),$(RAFTSMAN))
 
-test-examples: $(if $(BINARY),,build) ## take the Django, Spring Boot and XXL-JOB examples through faults; 8 min (BINARY=, EXAMPLE=django)
-	scripts/test/test-examples.sh $(or $(BINARY),$(RAFTSMAN)) $(EXAMPLE)
+# The seeds are the same for every commit. `make simulation FROM=` tries new ones.
+jepsen-simulated: simulation-binary ## simulate whole clusters on virtual time, with fixed seeds
+	$(SIMULATION) --liveness --seeds 0..48
+	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seeds 0..60 --minimise
+	$(SIMULATION) --twice --seed 4 --seed 17
 
-test-http-calls: $(if $(BINARY),,build) ## verify signed calls with the Standard Webhooks libraries, and take calls through faults; 1 min (BINARY=, CALLS=10000)
-	scripts/test/test-http-calls.sh $(or $(BINARY),$(RAFTSMAN)) $(if $(CALLS),--calls $(CALLS))
+jepsen-coverage: $(if $(BINARY),,build) fault-binaries ## run every workload and kind of fault on real clusters; needs root (BINARY=, ONLY=cron,lists)
+	scripts/test/setup-faults.sh
+	released=$$(tests/released/binary.sh --unoptimised 45aea031) && $(FAULT_BINARIES)/jst coverage $(if $(ONLY),--only $(ONLY)) \
+		--binary $(or $(BINARY),$(RAFTSMAN)) --failpoints-binary $(FAULT_BINARIES)/raftsman --released "$$released"
 
-test-outbox: $(if $(BINARY),,build) ## check the outbox on PostgreSQL, PgBouncer and MariaDB; 1 min, needs root to install them (BINARY=, DATABASES=mysql)
+failpoints: fault-binaries ## panic at every failpoint and check that the cluster recovers; needs root
+	scripts/test/setup-faults.sh
+	$(FAULT_BINARIES)/jst failpoints --binary $(FAULT_BINARIES)/raftsman
+
+test-damage: $(if $(BINARY),,build) jst ## combine a corrupt file, a lagging node and a leader restart; seconds per run (RUNS=20, JOBS=4, FROM=0, BINARY=)
+	"$(DEBUG)/jst" damage --runs $(or $(RUNS),20) --jobs $(or $(JOBS),4) --seed $(or $(FROM),0) --binary $(or $(BINARY),$(RAFTSMAN))
+
+test-outbox: $(if $(BINARY),,build) ## check the outbox on PostgreSQL, PgBouncer and MariaDB; needs root to install them (BINARY=, DATABASES=mysql)
 	scripts/test/test-outbox.sh $(or $(BINARY),$(RAFTSMAN)) $(DATABASES)
 
-test-outbox-faults: DATABASES = postgres mariadb mysql
-test-outbox-faults: test-outbox ## add MySQL, and take 20,000 transactions on each database through faults; 5 min, needs micromamba (BINARY=, DATABASES=)
-	scripts/test/test-outbox.sh $(or $(BINARY),$(RAFTSMAN)) --faults $(DATABASES)
+test-outbox-faults: $(if $(BINARY),,build) ## add MySQL, and take 20,000 transactions on each database through faults; needs micromamba (BINARY=, DATABASES=)
+	scripts/test/test-outbox.sh $(or $(BINARY),$(RAFTSMAN)) $(or $(DATABASES),mysql)
+	scripts/test/test-outbox.sh $(or $(BINARY),$(RAFTSMAN)) --faults $(or $(DATABASES),postgres mariadb mysql)
 
-test-upgrade-all: PARTS := all
-test-upgrade-all: test-upgrade ## add the Rust SDK and the Celery worker of the previous release to `make test-upgrade`; needs root
+test-http-calls: $(if $(BINARY),,build) ## verify signed calls with the Standard Webhooks libraries, and take calls through faults (BINARY=, CALLS=10000)
+	scripts/test/test-http-calls.sh $(or $(BINARY),$(RAFTSMAN)) $(if $(CALLS),--calls $(CALLS))
 
-test-package: package ## replace cron and form a cluster with the package in a minimal Debian; 6 min, needs root (RELEASE=1, BINARY=)
+fuzz-http: $(if $(BINARY),,build) ## fuzz the HTTP API from its OpenAPI document (BINARY=, SECONDS=180, SEED=)
+	SEED=$(SEED) scripts/test/fuzz-http.sh $(or $(BINARY),$(RAFTSMAN)) $(SECONDS)
+
+test-monitoring: $(if $(BINARY),,build) ## check the alert rules and dashboard against Prometheus (BINARY=)
+	scripts/test/test-monitoring.sh $(or $(BINARY),$(RAFTSMAN))
+
+test-package: package ## replace cron and form a cluster with the package in a minimal Debian; needs root (RELEASE=1, BINARY=)
 	packaging/test.sh "$$(ls -t "$(CARGO_TARGET_DIR)"/package/*.deb | head -n 1)"
 
-test-containers: $(if $(BINARY),,build) ## check the Dockerfile, compose files and Helm chart; 2 min (BINARY=)
+test-containers: $(if $(BINARY),,build) ## check the Dockerfile, compose files and Helm chart (BINARY=)
 	scripts/test/test-containers.sh $(or $(BINARY),$(RAFTSMAN))
 
-test-monitoring: $(if $(BINARY),,build) ## check the alert rules and dashboard against Prometheus; 1 min (BINARY=)
-	scripts/test/test-monitoring.sh $(or $(BINARY),$(RAFTSMAN))
+rehearse: $(if $(BINARY),,build) ## publish the last commit to registries on loopback, and run a job with each package; needs root (BINARY=, PARTS="npm go")
+	packaging/rehearse.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
 
 test-git: setup ## use the last commit as a git dependency and with `cargo install --git`; compiles both
 	scripts/test/test-git-install.sh sdk
 	scripts/test/test-git-install.sh binary
 
-advisories: ## check the lock files for known vulnerabilities; needs GitHub (RAFTSMAN_ADVISORY_DB=)
-	scripts/lint/lint-dependencies.sh advisories
+test-examples: $(if $(BINARY),,build) ## take the Django, Spring Boot and XXL-JOB examples through faults (BINARY=, EXAMPLE=django)
+	scripts/test/test-examples.sh $(or $(BINARY),$(RAFTSMAN)) $(EXAMPLE)
 
-check-targets: setup ## type-check the code and tests for macOS and Linux on 64-bit ARM; needs rustup (TARGETS=)
-	scripts/lint/check-targets.sh $(TARGETS)
-
-long: setup ## run the randomized and crash tests for much longer than `make test` (SEEDS=, CYCLES=)
-	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) $(STATIC) cargo test --release $(foreach crate,calendar dispatch simulation state-machine,-p raftsman-$(crate)) \
-		-- --include-ignored --skip first_seeds_pass
-	CYCLES=$(or $(CYCLES),200) $(STATIC) cargo test --release -p raftsman-storage sigkill -- --include-ignored
-
-##@ Fault injection and fuzzing
-
-# The simulation uses the same seeds for every commit. `make simulation FROM=` tries new ones.
-SIMULATION_SEEDS := 60
-CLUSTER_RUNS := 2
-jepsen: jepsen-simulated jepsen-clusters ## run the simulation, and real clusters under faults; 6 min, needs root (SEED=, BINARY=)
-
-# Each half needs about one core, so `make -j2 jepsen` runs them side by side. This one uses virtual time and can yield the CPU.
-jepsen-simulated: simulation-binary
-	nice -n 19 $(SIMULATION) --liveness --seeds 0..48
-	nice -n 19 $(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seeds 0..$(SIMULATION_SEEDS) --minimise
-	nice -n 19 $(SIMULATION) --twice --seed 4 --seed 17
-
-jepsen-clusters: $(if $(BINARY),,build) jst
-	scripts/test/setup-faults.sh
-	"$(DEBUG)/jst" ci --runs $(CLUSTER_RUNS) --seed $(SEED) --binary $(or $(BINARY),$(RAFTSMAN))
-
-jepsen-long: SIMULATION_SEEDS := 500
-jepsen-long: CLUSTER_RUNS := 20
-jepsen-long: jepsen ## run `make jepsen` with more seeds and workloads; 30 min, needs root (SEED=)
-
-jepsen-coverage: $(if $(BINARY),,build) fault-binaries ## run every workload and kind of fault on real clusters; 20 min, needs root (BINARY=, ONLY=cron,lists)
-	scripts/test/setup-faults.sh
-	released=$$(tests/released/binary.sh --unoptimised 1002dbf2) && $(FAULT_BINARIES)/jst coverage $(if $(ONLY),--only $(ONLY)) \
-		--binary $(or $(BINARY),$(RAFTSMAN)) --failpoints-binary $(FAULT_BINARIES)/raftsman --released "$$released"
+##@ Manual checks
 
 simulation: simulation-binary ## simulate whole clusters on virtual time, each seed twice (FROM=, TO= or SECONDS=)
 	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --twice --minimise \
@@ -236,15 +231,13 @@ simulation: simulation-binary ## simulate whole clusters on virtual time, each s
 liveness: simulation-binary ## require simulated clusters to run jobs under permanent disk and network faults (FROM=0, TO=1000)
 	$(SIMULATION) --liveness --seeds $(or $(FROM),0)..$(or $(TO),1000)
 
-test-damage: $(if $(BINARY),,build) jst ## combine a corrupt file, a lagging node and a leader restart; seconds per run (RUNS=200, JOBS=4, FROM=0, BINARY=)
-	"$(DEBUG)/jst" damage --runs $(or $(RUNS),200) --jobs $(or $(JOBS),4) --seed $(or $(FROM),0) --binary $(or $(BINARY),$(RAFTSMAN))
+long: setup ## run the randomized and crash tests for much longer than `make test` (SEEDS=, CYCLES=)
+	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) $(STATIC) cargo test --release $(foreach crate,calendar dispatch simulation state-machine,-p raftsman-$(crate)) \
+		-- --include-ignored --skip first_seeds_pass
+	CYCLES=$(or $(CYCLES),200) $(STATIC) cargo test --release -p raftsman-storage sigkill -- --include-ignored
 
-failpoints: fault-binaries ## panic at every failpoint and check that the cluster recovers; needs root
-	scripts/test/setup-faults.sh
-	$(FAULT_BINARIES)/jst failpoints --binary $(FAULT_BINARIES)/raftsman
-
-planted: setup ## apply each planted bug and check that it is detected; some need root (ONLY=names)
-	scripts/test/planted-patches.sh $(ONLY)
+combinations: setup ## run the generated tests of feature combinations on many more cases; 20 min (SEEDS=10000)
+	RAFTSMAN_SEEDS=$(or $(SEEDS),10000) cargo test --lib combinations::
 
 soak: build ## run real clusters under faults repeatedly and record the result in runs/soaks.md; needs root (HOURS=)
 	scripts/test/setup-faults.sh
@@ -253,8 +246,17 @@ soak: build ## run real clusters under faults repeatedly and record the result i
 fuzz: setup ## fuzz every parser of untrusted input, guided by coverage (SECONDS= per target, TARGETS=)
 	$(STATIC) scripts/test/fuzz.sh $(or $(SECONDS),15) $(TARGETS)
 
-fuzz-http: build ## fuzz the HTTP API from its OpenAPI document; 3 min (SECONDS=, SEED=)
-	SEED=$(SEED) scripts/test/fuzz-http.sh $(RAFTSMAN) $(SECONDS)
+planted: setup ## apply each planted bug and check that it is detected; some need root (ONLY=names)
+	scripts/test/planted-patches.sh $(ONLY)
+
+celery-upstream: $(if $(BINARY),,build) ## download Celery's integration tests, and compare Raftsman with the Redis broker; 30 min (BINARY=)
+	RAFTSMAN_BINARY="$$(realpath $(or $(BINARY),$(RAFTSMAN)))" sdk/python/celery_tests/upstream/run.sh
+
+advisories: ## check the lock files for known vulnerabilities; needs GitHub (RAFTSMAN_ADVISORY_DB=)
+	scripts/lint/lint-dependencies.sh advisories
+
+check-targets: setup ## type-check the code and tests for macOS and Linux on 64-bit ARM; needs rustup (TARGETS=)
+	scripts/lint/check-targets.sh $(TARGETS)
 
 # Internal targets, which `make help-all` does not list.
 
@@ -269,7 +271,7 @@ clippy: setup
 debug-binary: setup
 	cargo build --bin raftsman
 
-test-runner: setup
+runner: setup
 	cargo build --bin run-tests
 
 jst: setup

@@ -321,7 +321,7 @@ mod tests {
         assert!(checked >= 11, "only {checked} planted bugs use a real cluster");
     }
 
-    /// The commands are only parsed, because they need root and take minutes. `make jepsen` runs a sample.
+    /// The commands are only parsed, because they need root and take minutes. `make jepsen-clusters` runs a sample.
     #[test]
     fn documented_commands_are_valid() {
         let pages = [include_str!("../README.md"), include_str!("../fuzz/README.md")];

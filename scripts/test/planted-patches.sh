@@ -23,7 +23,7 @@ read_headers() {
     suite=$(header Suite)
     mapfile -t commands < <(header Command)
     mapfile -t patterns < <(header Expect)
-    [[ $suite =~ ^(unit|world|sdk|simulation|process|outbox)$ ]] || fail "$patch names the unknown suite '$suite'; $PAGE lists the suites"
+    [[ $suite =~ ^(unit|world|sdk|simulation|process|outbox|ci)$ ]] || fail "$patch names the unknown suite '$suite'; $PAGE lists the suites"
 }
 
 seeds_of() {
@@ -53,7 +53,7 @@ build() {
             cargo build --profile "$PROFILE" --bin raftsman --bin jst &&
                 mv "$TARGET/${PROFILE/#dev/debug}"/{raftsman,jst} "$binaries"
             ;;
-        test-outbox.sh*) cargo build --profile "$PROFILE" --bin raftsman && mv "$TARGET/${PROFILE/#dev/debug}/raftsman" "$binaries" ;;
+        *.sh*) cargo build --profile "$PROFILE" --bin raftsman && mv "$TARGET/${PROFILE/#dev/debug}/raftsman" "$binaries" ;;
         raftsman-simulation*) make simulation-binary && mv "$TARGET/simulation/release/raftsman-simulation" "$binaries" ;;
         *) run "${1%% -- *} --no-run" ;;
     esac
@@ -70,10 +70,12 @@ run() {
             ;;
         raftsman-simulation*) words+=(--seed "$2") ;;
         test-outbox.sh*) words=(bash scripts/test/test-outbox.sh "$binaries/raftsman" "${words[@]:1}") ;;
+        scripts/test/*) words=(bash "${words[0]}" "$binaries/raftsman" "${words[@]:1}") ;;
+        sdk/*) words=(bash "${words[@]}") ;;
         *) words=(cargo test --profile "$PROFILE" "${words[@]:2}") ;;
     esac
     [[ ${words[0]} == cargo || ${words[0]} == bash ]] || words[0]=$binaries/${words[0]}
-    "${words[@]}"
+    RAFTSMAN_BINARY=$binaries/raftsman "${words[@]}"
 }
 
 # Succeeds if command $1 fails with output that matches $2. A compiler error does not count.

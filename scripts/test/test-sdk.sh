@@ -30,7 +30,7 @@ if [ $# != 0 ] && [ ${#folders[@]} != $# ]; then
     exit 2
 fi
 if [[ " ${folders[*]} " == *" sdk/go "* ]]; then PATH=$(sdk/go/find-go.sh):$PATH; fi
-python=$(sdk/conformance/venv.sh)/python3
+python=$(scripts/tools/python-env.sh conformance)/bin/python3
 
 # The checks start hundreds of Python processes that write no bytecode, and each one would compile the SDK again.
 python3 -m compileall -q sdk/python/src

@@ -7,8 +7,8 @@ pub struct Suites {
     pub sampled: Section,
     /// The tests that `make test` leaves to `make test-rest`.
     pub rest: Section,
-    /// The slow tests that CI leaves to `make test-all`.
-    pub test_all: Section,
+    /// The slow tests that CI leaves to `make check-faults`.
+    pub long: Section,
 }
 
 /// A set of tests.
@@ -32,10 +32,10 @@ impl Suites {
             match line {
                 "[sampled]" => section = Some(&mut suites.sampled),
                 "[rest]" => section = Some(&mut suites.rest),
-                "[test-all]" => section = Some(&mut suites.test_all),
+                "[long]" => section = Some(&mut suites.long),
                 _ => match &mut section {
                     Some(section) if !line.starts_with('[') => section.lines.push(Line::parse(line)),
-                    _ => return Err(format!("expected [sampled], [rest] or [test-all], but found {line:?}")),
+                    _ => return Err(format!("expected [sampled], [rest] or [long], but found {line:?}")),
                 },
             }
         }

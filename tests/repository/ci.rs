@@ -1,7 +1,8 @@
-//! Checks that CI runs every test that `docs/internals/testing.md` cites for a guarantee.
+//! Checks that CI runs every test that `docs/internals/testing.md` cites for a guarantee, and that CI or a long check runs every
+//! other suite.
 //!
 //! `make test` and `make test-rest` together run each Rust test, unless it is ignored for another reason than being
-//! slow, or `tests/suites.txt` leaves it to `make test-all`. The runner's own tests show that.
+//! slow, or `tests/suites.txt` leaves it to `make check-faults`. The runner's own tests show that.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -27,9 +28,9 @@ fn ci_runs_every_test_that_a_guarantee_cites() {
     assert!(missing.len() > 100, "only {} tests are cited", missing.len());
 
     let suites = Suites::parse(&read("tests/suites.txt")).unwrap();
-    let left_out = suites.test_all.lines.iter().map(|line| match line.pattern.rsplit_once("::") {
+    let left_out = suites.long.lines.iter().map(|line| match line.pattern.rsplit_once("::") {
         Some((_, name)) if !name.is_empty() => name,
-        _ => panic!("{} in [test-all] must be a test's full name", line.pattern),
+        _ => panic!("{} in [long] must be a test's full name", line.pattern),
     });
     let left_out: BTreeSet<&str> = left_out.collect();
     let runnable = runnable_tests();
@@ -39,18 +40,65 @@ fn ci_runs_every_test_that_a_guarantee_cites() {
 
 #[test]
 fn ci_calls_both_test_targets_without_a_filter() {
+    let commands = ci_commands();
+    for command in ["dev ONCE=1", "test", "test-rest"] {
+        assert!(commands.iter().any(|it| it == command), "no stage of .ci/run runs `make {command}`");
+    }
+}
+
+#[test]
+fn every_test_target_belongs_to_ci_or_to_a_long_check() {
+    let (makefile, ci) = (read("Makefile"), ci_commands());
+    let mut called: BTreeSet<&str> = ci.iter().filter_map(|command| command.split(' ').next()).collect();
+    let long_checks: Vec<&str> =
+        makefile.lines().filter_map(|line| line.strip_prefix("\t$(LONG_CHECK) ")).collect();
+    assert_eq!(long_checks.len(), 4, "{long_checks:?}");
+    called.extend(long_checks.iter().flat_map(|targets| targets.split(' ')));
+
+    let test_targets = targets(&makefile).filter(|target| target.starts_with("test-"));
+    let parts = targets(section(&makefile, "Parts of CI and of the long checks"));
+    let unused: BTreeSet<&str> = test_targets.chain(parts).filter(|it| !called.contains(it)).collect();
+    assert!(unused.is_empty(), "neither .ci/run nor a long check runs these make targets: {unused:?}");
+}
+
+#[test]
+fn one_table_lists_the_manual_checks() {
+    let (makefile, page) = (read("Makefile"), read("docs/internals/testing.md"));
+    let (_, rest) = page.split_once("### Manual checks").expect("the section exists");
+    let table = rest.split("\n#").next().expect("split returns at least one part");
+    let listed: BTreeSet<&str> = table_rows(table)
+        .flat_map(|cells| code_spans(cells[0]))
+        .filter_map(|command| command.strip_prefix("make "))
+        .collect();
+    assert_eq!(listed, targets(section(&makefile, "Manual checks")).collect());
+}
+
+/// Returns the arguments of each `make` in the stages of `.ci/run`.
+fn ci_commands() -> Vec<String> {
     let script = read(".ci/run");
     let stages = process::output(Command::new(repository_path(".ci/run")).arg("--list")).stdout;
-    let stages = String::from_utf8(stages).unwrap();
-    let mut steps = Vec::new();
+    let stages = String::from_utf8(stages).expect("the names are UTF-8");
+    let mut commands = Vec::new();
     for function in script.split("\nstage_").skip(1) {
-        let (stage, rest) = function.split_once("() {").unwrap();
+        let (stage, rest) = function.split_once("() {").expect("a stage is a function");
         assert!(stages.lines().any(|listed| listed == stage), "STAGES in .ci/run lacks {stage}");
-        steps.extend(rest.lines().take_while(|line| *line != "}").map(str::trim));
+        let lines = rest.lines().take_while(|line| *line != "}").map(str::trim);
+        let steps = lines.filter(|line| line.starts_with("step"));
+        commands.extend(steps.filter_map(|step| Some(step.split_once(" make ")?.1.to_owned())));
     }
-    for step in ["step make dev ONCE=1", "step make test", "step make test-rest"] {
-        assert!(steps.contains(&step), "no stage of .ci/run has the line {step:?}");
-    }
+    commands
+}
+
+/// Returns the part of the Makefile under a heading of `make help-all`.
+fn section<'a>(makefile: &'a str, heading: &str) -> &'a str {
+    let (_, rest) = makefile.split_once(&format!("##@ {heading}\n")).expect("the heading exists");
+    let ends = ["##@ ", "# Internal targets"].iter().filter_map(|end| rest.find(end));
+    &rest[..ends.min().unwrap_or(rest.len())]
+}
+
+fn targets(makefile: &str) -> impl Iterator<Item = &str> {
+    let is_name = |name: &&str| name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-');
+    makefile.lines().filter_map(|line| Some(line.split_once(':')?.0)).filter(is_name)
 }
 
 /// Returns the names of the scenarios, and of the test functions that are either not ignored or marked slow.

@@ -45,6 +45,7 @@ fn run(options: &Options) -> Result<ExitCode> {
         return Err("no test matched; check the filters, and note that slow tests need --slow".into());
     };
     let file_name = match options.selection {
+        Selection::Long(_) => "long-test-durations.tsv",
         _ if options.slow => "slow-test-durations.tsv",
         Selection::Rest(_) => "rest-test-durations.tsv",
         Selection::All | Selection::Quick(_) => "test-durations.tsv",

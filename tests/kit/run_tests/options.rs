@@ -9,11 +9,12 @@ use crate::Result;
 use crate::selection::Selection;
 
 pub(crate) const USAGE: &str = "\
-Usage: run-tests [--quick LIST | --rest LIST] [--slow] [--jobs N] [--timeout SECONDS] [FILTER...] [-- CARGO ARGUMENTS]
+Usage: run-tests [--quick LIST | --rest LIST | --long LIST] [--slow] [--jobs N] [--timeout SECONDS] [FILTER...] [-- CARGO ARGUMENTS]
 
   FILTER             Run only tests whose name, BINARY::MODULE::TEST, contains one of the filters
   --quick LIST       Leave out or sample the tests that the list names, as in tests/suites.txt
-  --rest LIST        Run what --quick leaves out or samples; with --slow, the slow tests outside [test-all]
+  --rest LIST        Run what --quick leaves out or samples; with --slow, the slow tests outside [long]
+  --long LIST        Run the slow tests in [long]
   --slow             Run only the tests that are marked #[ignore = \"slow\"]
   --jobs N           Number of tests to run at a time (default: twice the number of cores)
   --timeout SECONDS  Kill a test and its children after this time (default: 600; 1800 with --slow)
@@ -49,6 +50,10 @@ impl Options {
                 "-h" | "--help" => return Ok(None),
                 "--quick" => options.selection = Selection::Quick(suites(&argument, arguments.next())?),
                 "--rest" => options.selection = Selection::Rest(suites(&argument, arguments.next())?),
+                "--long" => {
+                    options.selection = Selection::Long(suites(&argument, arguments.next())?);
+                    options.slow = true;
+                }
                 "--slow" => options.slow = true,
                 "--jobs" => options.jobs = positive(&argument, arguments.next())?,
                 "--timeout" => {

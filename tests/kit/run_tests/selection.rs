@@ -1,5 +1,5 @@
 //! Decides which tests run. Every test that `--quick` leaves out or samples is run by `--rest`, with or without
-//! `--slow`, unless the section `[test-all]` names it.
+//! `--slow`, unless the section `[long]` names it. `--long` runs those.
 
 use raftsman_test_kit::suites::Suites;
 
@@ -13,6 +13,7 @@ pub(crate) enum Selection {
     All,
     Quick(Suites),
     Rest(Suites),
+    Long(Suites),
 }
 
 impl Selection {
@@ -21,8 +22,9 @@ impl Selection {
         match self {
             Selection::All => true,
             Selection::Quick(suites) => !suites.rest.contains(name),
-            Selection::Rest(suites) if suite == Suite::Slow => !suites.test_all.contains(name),
+            Selection::Rest(suites) if suite == Suite::Slow => !suites.long.contains(name),
             Selection::Rest(suites) => suites.rest.contains(name) || suites.sampled.contains(name),
+            Selection::Long(suites) => suites.long.contains(name),
         }
     }
 
@@ -36,7 +38,7 @@ impl Selection {
         let Selection::Rest(suites) = self else { return Ok(()) };
         let mut unused = Vec::new();
         for (section, suite) in
-            [(&suites.sampled, Suite::Quick), (&suites.rest, Suite::Quick), (&suites.test_all, Suite::Slow)]
+            [(&suites.sampled, Suite::Quick), (&suites.rest, Suite::Quick), (&suites.long, Suite::Slow)]
         {
             let names: Vec<String> = binaries
                 .iter()
@@ -48,7 +50,7 @@ impl Selection {
         if unused.is_empty() {
             return Ok(());
         }
-        let rule = "The tests of [test-all] must be marked slow, and those of the other sections must not";
+        let rule = "The tests of [long] must be marked slow, and those of the other sections must not";
         Err(format!("these lines of the list match no test. {rule}:\n{}", unused.join("\n")).into())
     }
 }

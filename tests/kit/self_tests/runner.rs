@@ -58,11 +58,11 @@ fn slow_suite_contains_only_tests_that_are_marked_slow() {
 }
 
 #[test]
-fn rest_runs_what_quick_leaves_out_or_samples() {
+fn rest_and_long_run_what_quick_leaves_out_or_samples() {
     let package = Package::new(SOURCE);
     package.write_list(
         "[sampled]\nsample::passes_too\n[rest]\nsample::\n!sample::passes\n!sample::passes_too\n\
-         [test-all]\nsample::panics_slowly",
+         [long]\nsample::panics_slowly",
     );
     package.run("--quick list", 0);
     assert_eq!(package.tests_in("test-durations.tsv"), ["passes", "passes_too"]);
@@ -74,12 +74,15 @@ fn rest_runs_what_quick_leaves_out_or_samples() {
 
     package.run("--rest list --slow", 0);
     assert_eq!(package.tests_in("slow-test-durations.tsv"), ["passes_slowly"]);
+
+    package.run("--long list", 0);
+    assert_eq!(package.tests_in("long-test-durations.tsv"), ["panics_slowly"]);
 }
 
 #[test]
 fn rest_rejects_lines_that_match_no_test_of_their_kind() {
     let package = Package::new(SOURCE);
-    package.write_list("[rest]\nsample::fails\n!sample::pass\n[test-all]\nsample::passes");
+    package.write_list("[rest]\nsample::fails\n!sample::pass\n[long]\nsample::passes");
     let output = package.run("--rest list", 1);
     assert!(output.ends_with(":\nsample::pass\nsample::passes\n"), "{output}");
     package.write_list("[slow]\nsample::fails");
