@@ -57,7 +57,7 @@ async fn main() -> anyhow::Result<()> {
     client.submit(Convert { upload: 17 }).await?;
     HANDLED.notified().await;
     expect(&["17 failed"]);
-    assert!(client.enqueue(Convert { upload: 18 }).outbox_json()?.contains("convert.failed"));
+    assert!(client.submit(Convert { upload: 18 }).outbox_json()?.contains("convert.failed"));
 
     let rows = client.submit(Import { rows: 2 }).await?;
     old.await??;
