@@ -6,14 +6,14 @@
 #
 # Installs the packages of PROJECT/package-lock.json as the tool NAME, and prints the path of their node_modules.
 install_locked_packages() (
-    directory=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/node/$2
-    mkdir -p "$directory" || exit
-    exec 9> "$directory/lock"
+    tool=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/node/$2
+    mkdir -p "$tool" || exit
+    exec 9> "$tool/lock"
     # macOS has no flock, and needs none to build the package.
     if command -v flock > /dev/null; then flock 9; fi
-    cp "$1/package.json" "$1/package-lock.json" "$directory" || exit
-    npm_install_in "$directory" || exit
-    echo "$directory/node_modules"
+    cp "$1/package.json" "$1/package-lock.json" "$tool" || exit
+    npm_install_in "$tool" || exit
+    echo "$tool/node_modules"
 )
 
 # Usage: link_locked_packages PROJECT NAME
