@@ -270,7 +270,10 @@ async fn status(global: &GlobalOptions) -> CommandResult {
                 "this JobTracker is not part of a cluster yet; run `raftsman cluster init` once".to_owned()
             }
             (id, "") => format!("cluster {id}, term {}: NO LEADER is known", status.term),
-            (id, _) => format!("cluster {id}, term {}, time {}", status.term, json::time(status.time)),
+            (id, _) => {
+                let (term, level, time) = (status.term, status.feature_level, json::time(status.time));
+                format!("cluster {id}, term {term}, feature level {level}, time {time}")
+            }
         });
         let builds = builds::describe(&status.nodes);
         if builds.len() > 1 {

@@ -1,11 +1,19 @@
 //! Tests the replacement, promotion and relocation of members, and transfers of leadership.
 
+use raftsman::domain::level::NEWEST;
 use raftsman_test_kit::process::Signal;
 use raftsman_test_kit::sync_delay::{HANGS, SyncDelay};
 use raftsman_test_kit::wait;
 
 use super::fixture::Cluster;
 use crate::support::{JobTrackers, capture, raftsman, unused_address, words};
+
+#[test]
+fn status_shows_the_feature_level_of_the_cluster() {
+    let cluster = Cluster::of(1);
+    let expected = format!(", feature level {NEWEST}, ");
+    wait::until("the status to show the level", || cluster.run("cluster status").1.contains(&expected));
+}
 
 #[test]
 fn replace_swaps_the_leader_and_resumes_after_each_step() {
