@@ -237,7 +237,7 @@ long: setup ## run the randomized and crash tests for much longer than `make tes
 	CYCLES=$(or $(CYCLES),200) $(STATIC) cargo test --release -p raftsman-storage sigkill -- --include-ignored
 
 combinations: setup ## run the generated tests of feature combinations on many more cases; 20 min (SEEDS=10000)
-	RAFTSMAN_SEEDS=$(or $(SEEDS),10000) cargo test --lib combinations::
+	RAFTSMAN_SEEDS=$(or $(SEEDS),10000) cargo test --lib combinations:: -- --include-ignored
 
 soak: build ## run real clusters under faults repeatedly and record the result in runs/soaks.md; needs root (HOURS=)
 	scripts/test/setup-faults.sh

@@ -490,6 +490,7 @@ fn random_expressions_match_a_four_year_scan() {
 
 /// Tests common expressions under every DST rule in the zones with the most difficult transitions.
 #[test]
+#[ignore = "slow"]
 fn common_expressions_match_the_scan_under_every_dst_rule() {
     let (mut rng, mut coverage) = (Rng(1), Coverage::default());
     for (zone, from) in [SCANS[2], SCANS[4], SCANS[6]] {

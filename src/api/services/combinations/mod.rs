@@ -110,6 +110,7 @@ fn edits_with_default_flags_repeat_only_the_steps_that_they_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn following_all_advice_finishes_the_work_and_repeats_none() {
     check_histories(History::of, Scenario::take_the_shift, on_call::RARE_CASES);
 }
@@ -120,6 +121,7 @@ fn edited_steps_are_neither_repeated_nor_dropped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn following_all_advice_settles_edited_steps() {
     check_histories(History::of_edited_steps, Scenario::take_the_shift, &["the advice retry"]);
 }
