@@ -187,7 +187,7 @@ impl Replica {
 
     fn apply(&mut self, commands: Vec<Command>) -> Vec<Reply> {
         self.index += 1;
-        let payload = Payload::Normal(Proposal::new(LogEntry { at: self.now, commands }));
+        let payload = Payload::Normal(Proposal::new(LogEntry::new(self.now, commands)));
         let entry = Entry { log_id: log_id(1, self.index), payload };
         let applied = self.runtime.block_on(self.raft.apply(stream::iter([Ok((entry, None))])));
         applied.expect("the disk does not fail");

@@ -47,6 +47,7 @@ impl JobStream {
             kinds: Vec::new(),
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         };
         let session = match apply(Command::TrackerOnline(online)) {
             Reply::Online(session) => session,
@@ -75,7 +76,7 @@ impl JobStream {
         let numbers = numbers.map(|number| if self.has_random_ids { scattered(number) } else { number });
         let submit = self.submit(numbers.map(|number| job(group(), number)).collect());
         let runs_max = u32::try_from(self.batch).expect("the batch size fits in a u32");
-        vec![submit, Command::Dispatch(Dispatch { session: self.session, runs_max })]
+        vec![submit, Command::Dispatch(Dispatch { session: self.session, runs_max, only: None })]
     }
 
     fn submit(&mut self, jobs: Vec<Arc<JobSpec>>) -> Command {
@@ -85,7 +86,7 @@ impl JobStream {
             sequence: self.batches,
             fingerprint: Fingerprint::default(),
         };
-        Command::Submit(Submit { request, jobs, rejected: Vec::new() })
+        Command::Submit(Submit::new(request, jobs))
     }
 
     /// Records the executions that the commands of [`JobStream::start`] dispatched.

@@ -12,9 +12,9 @@ use raftsman_jobtracker::{CallerContext, CommandError, JobTracker, OutboxOptions
 use raftsman_protocol::RpcError;
 use raftsman_protocol::limits::REQUEST_BYTES_MAX;
 use raftsman_state_machine::schema::command::{RequestKey, Submit};
-use raftsman_state_machine::schema::outbox::{ConfirmOutbox, FromOutbox, OutboxRowId};
+use raftsman_state_machine::schema::outbox::{ConfirmOutbox, OutboxRowId, OutboxRows};
 use raftsman_state_machine::schema::reply::{Rejection, SubmitReply};
-use raftsman_state_machine::{Command, Reply};
+use raftsman_state_machine::{Command, Envelope, Reply};
 use raftsman_storage::blocking_in_place;
 
 use crate::common::handler_support::{DEADLINE, check_level, command_error, rejection_error};
@@ -94,11 +94,10 @@ impl OutboxSubmitter {
             .map_err(|violations| RpcError::invalid_fields(violations).to_string())?;
         let job = RowJob { row, spec: Arc::new(spec), bytes };
         // The proposal checks this too, but a batch with a denied job takes several attempts.
-        let denial = self
-            .caller
-            .guard
-            .as_ref()
-            .and_then(|guard| guard.check_request(&submit_of(std::slice::from_ref(&job))));
+        let denial =
+            self.caller.guard.as_ref().and_then(|guard| {
+                guard.check_request(&Command::Submit(submit_of(std::slice::from_ref(&job))))
+            });
         denial.map_or(Ok(job), |denial| Err(describe(&denial)))
     }
 
@@ -112,9 +111,8 @@ impl OutboxSubmitter {
         while !jobs.is_empty() {
             let batch = first_batch(jobs, jobs_max);
             let rows = Vec::from_iter(batch.iter().map(|job| job.row));
-            let inner = Box::new(submit_of(batch));
-            let command = FromOutbox { outbox: self.outbox.clone(), rows: rows.clone(), inner };
-            match self.commit(Command::FromOutbox(command)).await? {
+            let outbox = Some(Box::new(OutboxRows { outbox: self.outbox.clone(), rows: rows.clone() }));
+            match self.commit(Command::Submit(Submit { outbox, ..submit_of(batch) })).await? {
                 Ok(Reply::Submitted(replies)) => {
                     verdicts.extend(rows.into_iter().zip(replies.iter().map(verdict)))
                 }
@@ -160,6 +158,7 @@ impl OutboxSubmitter {
 
     /// The inner error is the time after which a command that was not admitted can be tried again.
     async fn commit(&self, command: Command) -> Result<Result<Reply, Duration>, Interrupted> {
+        let command = Envelope::from(command);
         check_level(&self.tracker, &command).map_err(|status| Interrupted(status.message().into()))?;
         match self.caller.clone().run(self.tracker.command_in_term(&self.leader, command, DEADLINE)).await {
             Ok(committed) => Ok(Ok(committed.reply)),
@@ -181,9 +180,9 @@ fn first_batch(jobs: &[RowJob], jobs_max: usize) -> &[RowJob] {
     &jobs[..fitting.count().max(1)]
 }
 
-fn submit_of(jobs: &[RowJob]) -> Command {
+fn submit_of(jobs: &[RowJob]) -> Submit {
     let jobs = jobs.iter().map(|job| Arc::clone(&job.spec)).collect();
-    Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() })
+    Submit::new(RequestKey::None, jobs)
 }
 
 fn verdict(reply: &SubmitReply) -> Verdict {

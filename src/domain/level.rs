@@ -10,30 +10,30 @@
 //! | Level | Enables |
 //! |---|---|
 //! | 1 | The behaviour of the first release |
-//! | 2 | `Deduplicated`: commands without a key of their own are applied once, even across leader changes. Introduced with data directory format 2 |
+//! | 2 | Request ids in envelopes: commands without a key of their own are applied once, even across leader changes. Introduced with data directory format 2 |
 //! | 3 | `SetToken`: API tokens are replicated |
-//! | 4 | `Audited` and `Note`: the audit log and its limits; the submitter and secret params of a job; alarm rules that the first release does not know |
+//! | 4 | Callers in envelopes, and `Note`: the audit log and its limits; the submitter and secret params of a job; alarm rules that the first release does not know |
 //! | 5 | `Expire` purges adjacent jobs with range deletions |
 //! | 6 | `Purge`: the leader looks up expired jobs, so replicas do not read the jobs that they purge |
-//! | 7 | Extension blocks in commands and rows; `Guarded`: scope checks; the alarm `token_expiry`; `Dismiss`, the dead-run table and queued retries; unchanged and audited replacements |
-//! | 8 | `ApplyJobs` and `PruneJobs`: job sets; the description, owner, tags and notification policy of a job; revision history; run summaries; `TriggerWith`; `SetJobAlarms` and the alarms about jobs; `SetTarget` |
-//! | 9 | Workflows, `Emit` and `RetrySteps`; shards and broadcasts; labels and sticky keys |
+//! | 7 | Extension blocks in commands and rows; scope checks; the alarm `token_expiry`; `Dismiss`, the dead-run table and queued retries; unchanged and audited replacements |
+//! | 8 | `ApplyJobs` and `PruneJobs`: job sets; the description, owner, tags and notification policy of a job; revision history; run summaries; overrides of a trigger; `SetJobAlarms` and the alarms about jobs; `SetTarget` |
+//! | 9 | Workflows, `Emit` and retries of chosen steps; shards and broadcasts; labels and sticky keys |
 //! | 10 | `ChangeGate`: gates; debounce; `SetCalendar`: business calendars; the start, end and spread of periodic jobs; node groups take turns in a `Tick` |
 //! | 11 | The size of finished runs is counted and limited; `Expire` purges log lines in bulk |
 //! | 12 | Silences and routes of the alarms `slow_disk` and `backup_stale`; the audit actions of a restore and a recovery |
 //! | 13 | Data, halts and deadlines cross nested workflows; conditional and optional steps; on-demand jobs; gates, calendars and renames in job sets; edits keep the progress of a schedule |
 //! | 14 | Tokens with several roles; `ChangeScheduleSet`: pruning the schedules of an application |
 //! | 15 | The alarms about blocked, late and skipped work; the queue of notifications; named approvers and their decisions; `finish_within`; the start and duration of runs with steps |
-//! | 16 | `Checkpoint`, `Signal` and `RetryFromStart`: checkpoints, waits and signals; at-most-once runs; fixed delays |
+//! | 16 | `Checkpoint` and `Signal`: checkpoints, waits and signals; retries from the start; at-most-once runs; fixed delays |
 //! | 17 to 21 | The rules in `src/state_machine/schema/level.rs` |
 
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
-/// `Command::Deduplicated` may be in the log.
+/// An envelope may have a request id.
 pub const DEDUP: u32 = 2;
 /// `Command::SetToken` may be in the log.
 pub const TOKENS: u32 = 3;
-/// `Command::Audited`, `Command::Note`, the audit limits, and the submitter and secret params of a job may be
+/// The caller in an envelope, `Command::Note`, the audit limits, and the submitter and secret params of a job may be
 /// in the log.
 pub const AUDIT: u32 = 4;
 /// `Expire` purges jobs with range deletions.

@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use raftsman_domain::{Actor, Principal, Scope, TokenId};
 use raftsman_raft::Submitter;
-use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::guard::Guard;
+use raftsman_state_machine::schema::reply::Rejection;
+use raftsman_state_machine::{Command, Envelope};
 use tokio_util::sync::CancellationToken;
 
 tokio::task_local! {
@@ -74,9 +75,22 @@ pub fn with_current_caller<F: Future>(future: F) -> impl Future<Output = F::Outp
     }
 }
 
-/// Returns the caller to record for `command`, if the command is audited.
-pub(super) fn actor_of(command: &Command) -> Option<Actor> {
-    if command.is_auditable() { CallerContext::current().map(CallerContext::actor) } else { None }
+/// Adds the current caller and its scope to an envelope. Proposals and dry runs both use it, so they meet the same checks.
+///
+/// # Errors
+/// Fails if the command itself names something outside the caller's scope.
+pub fn on_behalf_of_caller(mut envelope: Envelope) -> Result<Envelope, Rejection> {
+    let Some(caller) = CallerContext::current() else { return Ok(envelope) };
+    if let Some(guard) = &caller.guard {
+        if let Some(rejection) = guard.check_request(&envelope.command) {
+            return Err(rejection);
+        }
+        if guard.depends_on_state(&envelope.command) {
+            envelope = envelope.with_guard(Arc::clone(guard));
+        }
+    }
+    // Formatting the address would slow down the submits, which are not audited.
+    Ok(if envelope.command.is_auditable() { envelope.with_actor(caller.actor()) } else { envelope })
 }
 
 pub(super) fn current_submitter() -> Option<Arc<Submitter>> {

@@ -45,7 +45,7 @@ mod waiters;
 pub use auth::authenticate::{AuthError, Caller};
 #[cfg(feature = "server")]
 pub use auth::credential_validity::CredentialValidity;
-pub use caller_context::{CallerContext, with_current_caller};
+pub use caller_context::{CallerContext, on_behalf_of_caller, with_current_caller};
 pub use forward_tickets::ForwardTickets;
 pub use group_status::{NodeGroupStatus, group_statuses};
 pub use log_tail::{LogTail, LogTailError};

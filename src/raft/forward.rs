@@ -3,16 +3,17 @@
 //! The leader handles it like a local command. The distinction between "definitely not applied" and "outcome
 //! unknown" is preserved all the way back to the client.
 
+use std::error::Error;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use raftsman_domain::{Actor, ExecutionId, Identity, NodeGroup, RequestId, TokenId};
+use raftsman_domain::{ExecutionId, Identity, NodeGroup, RequestId, TokenId};
 use raftsman_state_machine::schema::codec;
 use raftsman_state_machine::schema::command::{Fingerprint, RequestKey};
-use raftsman_state_machine::{Command, Reply};
+use raftsman_state_machine::{Envelope, Reply};
 use raftsman_storage::NodeId;
 
 use super::error::{ForwardError, NotApplied};
@@ -33,8 +34,6 @@ pub struct Forwarded {
 /// The caller on whose behalf a command is forwarded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ForwardedCaller {
-    /// Set if the command is audited.
-    pub actor: Option<Actor>,
     /// The token that the follower accepted. Its tables may be stale, so the leader checks the token again.
     pub token: Option<TokenId>,
     pub submitter: Option<Arc<Submitter>>,
@@ -76,13 +75,11 @@ pub trait ForwardTarget: Send + Sync + 'static {
     /// Proposes a forwarded command and waits for its reply. A node that is not the leader rejects it,
     /// because only one hop is allowed.
     ///
-    /// Commands are forwarded individually, because a batch could be applied partially. `request` is the
-    /// deduplication key, if the command does not carry one. The future is boxed because the target is chosen at run time.
+    /// Commands are forwarded individually, because a batch could be applied partially. The future is boxed because the target is chosen at run time.
     fn forward(
         &self,
-        encode_request: RequestKey,
         caller: ForwardedCaller,
-        command: Command,
+        envelope: Envelope,
         deadline: Duration,
     ) -> BoxFuture<'static, Result<Forwarded, ForwardError>>;
 
@@ -109,58 +106,40 @@ pub trait ForwardTarget: Send + Sync + 'static {
 }
 
 pub(super) fn encode_request(
-    encode_request: &RequestKey,
     caller: &ForwardedCaller,
-    command: &Command,
+    envelope: &Envelope,
     deadline: Duration,
 ) -> pb::ForwardRequest {
-    let deadline_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
-    let (request_id, fingerprint) = match encode_request {
-        RequestKey::Id { id, fingerprint } => (id.to_string(), fingerprint.to_u64()),
-        // A client session's replies are deduplicated through the log, and its commands carry their own keys.
-        RequestKey::None | RequestKey::Session { .. } => (String::new(), 0),
-    };
-    let (command, actor) = (codec::encode_command(command), caller.actor.as_ref().map(codec::encode_actor));
     pb::ForwardRequest {
-        command,
-        deadline_ms,
-        request_id,
-        asks: fingerprint,
-        actor: actor.unwrap_or_default(),
+        command: codec::encode_command(envelope),
+        deadline_ms: u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX),
         token_id: caller.token.as_ref().map(ToString::to_string).unwrap_or_default(),
         submitter: caller.submitter.as_deref().map(Submitter::to_wire),
+        ..pb::ForwardRequest::default()
     }
 }
 
-fn decode_request(
-    encode_request: pb::ForwardRequest,
-) -> Result<(RequestKey, ForwardedCaller, Command), String> {
-    let key = match encode_request.request_id.as_str() {
-        "" => RequestKey::None,
-        id => {
-            let id = RequestId::new(id).map_err(|error| error.to_string())?;
-            RequestKey::Id { id, fingerprint: Fingerprint::from_u64(encode_request.asks) }
-        }
-    };
-    let actor =
-        Some(&encode_request.actor).filter(|actor| !actor.is_empty()).map(codec::decode_actor).transpose();
-    let command = codec::decode_command(encode_request.command).map_err(|error| error.to_string())?;
-    let token =
-        Some(encode_request.token_id.as_str()).filter(|id| !id.is_empty()).map(TokenId::new).transpose();
-    let caller = ForwardedCaller {
-        actor: actor.map_err(|error| error.to_string())?,
-        token: token.map_err(|error| error.to_string())?,
-        submitter: encode_request.submitter.as_ref().and_then(Submitter::from_wire).map(Arc::new),
-    };
-    Ok((key, caller, command))
+fn decode_request(request: pb::ForwardRequest) -> Result<(ForwardedCaller, Envelope), Box<dyn Error>> {
+    let mut envelope = codec::decode_command(request.command)?;
+    // A follower of 0.2.0 sends these two parts of the envelope beside the command.
+    if !request.request_id.is_empty() {
+        let (id, fingerprint) = (RequestId::new(request.request_id)?, Fingerprint::from_u64(request.asks));
+        envelope = envelope.with_request(RequestKey::Id { id, fingerprint });
+    }
+    if !request.actor.is_empty() {
+        envelope = envelope.with_actor(codec::decode_actor(&request.actor)?);
+    }
+    let token = (!request.token_id.is_empty()).then(|| TokenId::new(request.token_id)).transpose()?;
+    let submitter = request.submitter.as_ref().and_then(Submitter::from_wire).map(Arc::new);
+    Ok((ForwardedCaller { token, submitter }, envelope))
 }
 
 /// Handles one forwarded request on the leader.
-pub(super) async fn serve(target: &dyn ForwardTarget, encode_request: pb::ForwardRequest) -> Outcome {
-    let deadline = Duration::from_millis(encode_request.deadline_ms);
-    let outcome = match decode_request(encode_request) {
-        Ok((key, caller, command)) => {
-            match tokio::time::timeout(deadline, target.forward(key, caller, command, deadline)).await {
+pub(super) async fn serve(target: &dyn ForwardTarget, request: pb::ForwardRequest) -> Outcome {
+    let deadline = Duration::from_millis(request.deadline_ms);
+    let outcome = match decode_request(request).map_err(|error| error.to_string()) {
+        Ok((caller, envelope)) => {
+            match tokio::time::timeout(deadline, target.forward(caller, envelope, deadline)).await {
                 Ok(outcome) => outcome,
                 Err(_) => Err(ForwardError::Unknown { reason: "the deadline was exceeded".to_owned() }),
             }
@@ -252,7 +231,9 @@ pub(super) async fn send(
 
 #[cfg(test)]
 mod tests {
-    use raftsman_domain::Principal;
+    use raftsman_domain::{Actor, Principal};
+    use raftsman_state_machine::Command;
+    use raftsman_state_machine::schema::command::ResumeQueue;
 
     use super::*;
 
@@ -286,9 +267,8 @@ mod tests {
     impl ForwardTarget for UnreachableTarget {
         fn forward(
             &self,
-            _: RequestKey,
             _: ForwardedCaller,
-            _: Command,
+            _: Envelope,
             _: Duration,
         ) -> BoxFuture<'static, Result<Forwarded, ForwardError>> {
             unreachable!("an undecodable command must not be forwarded")
@@ -301,18 +281,37 @@ mod tests {
         }
     }
 
+    fn resume() -> Envelope {
+        Command::ResumeQueue(ResumeQueue { node_group: NodeGroup::new("trade").unwrap() }).into()
+    }
+
+    fn resume_by_owner() -> Envelope {
+        let request =
+            RequestKey::Id { id: RequestId::new("r 1").unwrap(), fingerprint: Fingerprint::from_u64(9) };
+        resume().with_request(request).with_actor(Actor { who: Principal::Owner, from: "::1".into() })
+    }
+
     #[test]
-    fn request_key_and_caller_round_trip() {
-        let id = RequestId::new("r 1").unwrap();
-        let actor = Actor { who: Principal::Owner, from: "::1".into() };
-        let with_id = RequestKey::Id { id, fingerprint: Fingerprint::of("x", b"y") };
+    fn envelope_and_caller_round_trip() {
         let tasktracker = (NodeGroup::new("trade").unwrap(), Identity::new("w1").unwrap());
         let submitter = Some(Arc::new(Submitter { execution: ExecutionId::from_u64(7), tasktracker }));
-        let caller = ForwardedCaller { actor: Some(actor), token: TokenId::new("t1").ok(), submitter };
-        for (key, caller) in [(RequestKey::None, ForwardedCaller::default()), (with_id, caller)] {
-            let sent = encode_request(&key, &caller, &Command::Tick, Duration::from_secs(1));
-            assert_eq!(decode_request(sent), Ok((key, caller, Command::Tick)));
+        let caller = ForwardedCaller { token: TokenId::new("t1").ok(), submitter };
+        for (caller, envelope) in [(ForwardedCaller::default(), resume()), (caller, resume_by_owner())] {
+            let sent = encode_request(&caller, &envelope, Duration::from_secs(1));
+            assert_eq!(decode_request(sent).unwrap(), (caller, envelope));
         }
+    }
+
+    #[test]
+    fn request_id_and_actor_from_a_follower_of_the_previous_release_join_the_envelope() {
+        let sent = pb::ForwardRequest {
+            command: codec::encode_command(&resume()),
+            request_id: "r 1".into(),
+            asks: 9,
+            actor: Bytes::from_static(b"\x2e\x01\x05\0\0\0\0\0\0\0\x01\x03::1"),
+            ..pb::ForwardRequest::default()
+        };
+        assert_eq!(decode_request(sent).unwrap().1, resume_by_owner());
     }
 
     #[tokio::test]

@@ -20,9 +20,8 @@ use openraft::Raft;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use raftsman_domain::{Clock, Timestamp};
-use raftsman_state_machine::schema::command::RequestKey;
 use raftsman_state_machine::schema::level::NEWEST;
-use raftsman_state_machine::{Command, LogEntry};
+use raftsman_state_machine::{Envelope, LogEntry};
 use raftsman_storage::{Applied, LogStore, NodeId, Proposal, SnapshotData, StateMachineAdapter, Types};
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -344,16 +343,15 @@ impl RaftNode {
     /// The error distinguishes a command that was definitely not applied from one whose outcome is unknown.
     pub async fn forward(
         &self,
-        request: &RequestKey,
         caller: &ForwardedCaller,
-        command: &Command,
+        envelope: &Envelope,
         deadline: Duration,
     ) -> Result<Forwarded, ForwardError> {
         let Some(leader) = self.other_leader() else {
             let reason = "no other node is known to be the leader".to_owned();
             return Err(ForwardError::NotApplied { cause: NotApplied::LeaderUnavailable, reason });
         };
-        let request = forward::encode_request(request, caller, command, deadline);
+        let request = forward::encode_request(caller, envelope, deadline);
         let call = forward::send(&self.shared.peers, leader.id, &leader.node.peer_addr, request);
         let replaced = || Err(ForwardError::Unknown { reason: LEADER_REPLACED.into() });
         self.unless_replaced(&leader, call).await.unwrap_or_else(replaced)

@@ -140,7 +140,11 @@ impl World {
             }
             for job in self.periodic_jobs() {
                 let (request, job) = (RequestKey::None, JobRef::Id(job));
-                self.schedule_call(1, Command::Cancel(Cancel { request, job, reason: String::new() }), true);
+                self.schedule_call(
+                    1,
+                    Command::Cancel(Cancel { request, job, reason: String::new(), rejects_approval: false }),
+                    true,
+                );
             }
         }
     }

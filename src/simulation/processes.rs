@@ -70,7 +70,7 @@ impl World {
         };
         let (waiter, awaited) = ((jobs::GROUPS[1], WAITER), (jobs::GROUPS[0], AWAITED));
         let jobs = [waiter, awaited].into_iter().enumerate().map(job).collect();
-        let submit = Submit { request: self.request_key(), jobs, rejected: Vec::new() };
+        let submit = Submit::new(self.request_key(), jobs);
         self.schedule_call(1, Command::Submit(submit), true);
     }
 

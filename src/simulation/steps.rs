@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, NodeGroup, Position, RunId, Schedule, TaskId};
 use raftsman_state_machine::schema::command::{
-    Cancel, JobOperation, JobRef, RaiseLevel, RequestKey, Retry, RetryTarget, SetLimits, Submit, Terminate,
+    Cancel, JobOperation, JobRef, RaiseLevel, RequestKey, Retry, RetryFrom, RetryTarget, SetLimits, Submit,
+    Terminate,
 };
 use raftsman_state_machine::schema::level::{FLOOR, NEWEST};
 use raftsman_state_machine::schema::limits::Limits;
@@ -82,7 +83,7 @@ impl World {
     pub(super) fn prepare(&mut self) {
         let at = self.cluster.time(self.true_time());
         let commands = vec![Command::RaiseLevel(RaiseLevel { to: self.levels.first })];
-        self.cluster.commit(Some(LogEntry { at, commands }));
+        self.cluster.commit(Some(LogEntry::new(at, commands)));
         let reclaims_max = *self.rng.pick(&[1, 2, 5]);
         let limits = if self.has_shared_processes {
             self.process_limits()
@@ -122,7 +123,7 @@ impl World {
         }
         let delay = self.rng.between(1, 5);
         let has_key = request != RequestKey::None;
-        self.schedule_call(delay, Command::Submit(Submit { request, jobs, rejected: Vec::new() }), has_key);
+        self.schedule_call(delay, Command::Submit(Submit::new(request, jobs)), has_key);
     }
 
     /// Schedules a replacement with another expression, timed to race with the planning of the first.
@@ -130,7 +131,7 @@ impl World {
         let jobs = vec![jobs::with_another_cron(&mut self.rng, spec)];
         let (request, delay) = (self.request_key(), self.rng.between(5, 1_500));
         let has_key = request != RequestKey::None;
-        self.schedule_call(delay, Command::Submit(Submit { request, jobs, rejected: Vec::new() }), has_key);
+        self.schedule_call(delay, Command::Submit(Submit::new(request, jobs)), has_key);
     }
 
     /// Schedules a cancel that arrives at about the job's due time.
@@ -148,7 +149,11 @@ impl World {
     fn cancel_at(&mut self, delay: Ms, job: JobRef) {
         let request = self.request_key();
         let has_key = request != RequestKey::None;
-        self.schedule_call(delay, Command::Cancel(Cancel { request, job, reason: String::new() }), has_key);
+        self.schedule_call(
+            delay,
+            Command::Cancel(Cancel { request, job, reason: String::new(), rejects_approval: false }),
+            has_key,
+        );
     }
 
     fn cancel(&mut self) {
@@ -163,9 +168,9 @@ impl World {
         let of =
             |request| JobOperation { request, job: job.clone(), expected_revision: 0, reason: String::new() };
         let command = |choice: u64, operation: JobOperation| match choice {
-            0..=59 => Command::Suspend(operation),
+            0..=59 => Command::suspend(operation),
             60..=74 => Command::Resume(operation),
-            75..=89 => Command::Trigger(operation),
+            75..=89 => Command::trigger(operation),
             _ => Command::Delete(operation),
         };
         let mut steps = vec![(2, choice)];
@@ -205,7 +210,7 @@ impl World {
             let has_key = request != RequestKey::None;
             self.schedule_call(
                 2,
-                Command::Terminate(Terminate { request, run, reason: String::new() }),
+                Command::Terminate(Terminate { request, run, reason: String::new(), cleanup: false }),
                 has_key,
             );
         }
@@ -223,7 +228,11 @@ impl World {
             };
             let request = self.request_key();
             let has_key = request != RequestKey::None;
-            self.schedule_call(2, Command::Retry(Retry { request, target, reason: String::new() }), has_key);
+            self.schedule_call(
+                2,
+                Command::Retry(Retry { request, target, reason: String::new(), from: RetryFrom::Failure }),
+                has_key,
+            );
         }
     }
 

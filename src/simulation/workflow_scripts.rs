@@ -11,7 +11,7 @@ use raftsman_domain::{
     SessionId, Step, StepName, TaskId, Timestamp, Workflow,
 };
 use raftsman_state_machine::schema::command::{
-    Cancel, Complete, Completion, Dispatch, JobRef, OfflineReason, RaiseLevel, RequestKey, Retry,
+    Cancel, Complete, Completion, Dispatch, JobRef, OfflineReason, RaiseLevel, RequestKey, Retry, RetryFrom,
     RetryTarget, Submit, TrackerOffline, TrackerOnline,
 };
 use raftsman_state_machine::schema::level::NEWEST;
@@ -31,7 +31,12 @@ fn cancelled_ready_child_is_recorded_as_ended() {
     let job = driver.submit(workflow(vec![fan_out(Children::Shards(SLOTS + 1))]));
     // One shard finds no free slot, so the cancel ends it at once.
     driver.dispatch(session);
-    let cancel = Cancel { request: RequestKey::None, job: JobRef::Id(job), reason: String::new() };
+    let cancel = Cancel {
+        request: RequestKey::None,
+        job: JobRef::Id(job),
+        reason: String::new(),
+        rejects_approval: false,
+    };
     driver.run(Command::Cancel(cancel));
 }
 
@@ -44,7 +49,12 @@ fn retried_step_still_counts_its_successful_shards() {
     driver.complete(&shards[0], Action::ExecuteSuccess);
     driver.complete(&shards[1], Action::ExecuteFailed);
     let target = RetryTarget::Run(RunId { job, number: 0 });
-    driver.run(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+    driver.run(Command::Retry(Retry {
+        request: RequestKey::None,
+        target,
+        reason: String::new(),
+        from: RetryFrom::Failure,
+    }));
     driver.dispatch(session);
 }
 
@@ -112,7 +122,7 @@ impl Driver {
     }
 
     fn run(&mut self, command: Command) -> Reply {
-        let entry = LogEntry { at: Timestamp::from_millis(1_000_000), commands: vec![command] };
+        let entry = LogEntry::new(Timestamp::from_millis(1_000_000), [command]);
         let index = self.machine.applied_index() + 1;
         let mut applied = self.machine.apply(index, &entry).expect("memory does not fail");
         let violations = self.machine.check().expect("memory does not fail");
@@ -130,6 +140,7 @@ impl Driver {
             kinds: Vec::new(),
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         }));
         let Reply::Online(session) = reply else { panic!("a hello returned {reply:?}") };
         session
@@ -137,8 +148,7 @@ impl Driver {
 
     fn submit(&mut self, spec: JobSpec) -> JobId {
         let jobs = vec![Arc::new(spec)];
-        let reply =
-            self.run(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
+        let reply = self.run(Command::Submit(Submit::new(RequestKey::None, jobs)));
         let Reply::Submitted(results) = &reply else { panic!("a submit returned {reply:?}") };
         let SubmitReply::Accepted(job) = results[0] else { panic!("a submit returned {reply:?}") };
         job
@@ -146,7 +156,7 @@ impl Driver {
 
     fn dispatch(&mut self, session: SessionId) -> Vec<Push> {
         self.run(Command::Tick);
-        let reply = self.run(Command::Dispatch(Dispatch { session, runs_max: SLOTS }));
+        let reply = self.run(Command::Dispatch(Dispatch { session, runs_max: SLOTS, only: None }));
         let Reply::Dispatched(dispatched) = reply else { panic!("a dispatch returned {reply:?}") };
         dispatched.pushes
     }

@@ -10,10 +10,10 @@ use raftsman_domain::{
     Action, Children, FanOut, Item, JobId, JobSpec, Millis, NodeGroup, OnFailure, RetryPolicy, RunId,
     Schedule, SpawnTarget, Step, StepName, TaskId, Timestamp, When, Workflow,
 };
-use raftsman_state_machine::schema::command::{JobRef, RequestKey, Retry, RetryTarget, Submit};
+use raftsman_state_machine::schema::command::{JobRef, RequestKey, Retry, RetryFrom, RetryTarget, Submit};
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::FinalState;
-use raftsman_state_machine::schema::workflow::{Emit, RetrySteps, StepChoices};
+use raftsman_state_machine::schema::workflow::{Emit, StepChoices};
 use raftsman_state_machine::{Command, StateMachine};
 
 use super::coverage::RareEvent;
@@ -34,7 +34,7 @@ impl dyn Environment + '_ {
             let jobs = vec![Arc::new(spec(self.rng(), now))];
             let request = self.request_key();
             let has_key = request != RequestKey::None;
-            self.schedule_call(2, Command::Submit(Submit { request, jobs, rejected: Vec::new() }), has_key);
+            self.schedule_call(2, Command::Submit(Submit::new(request, jobs)), has_key);
         } else if self.rng().percent(10) {
             self.retry_failed_workflow();
         }
@@ -54,9 +54,9 @@ impl dyn Environment + '_ {
         let rerun = if self.rng().percent(20) { vec![name("s1")] } else { Vec::new() };
         let request = self.request_key();
         let has_key = request != RequestKey::None;
-        let retry = Retry { request, target, reason: String::new() };
+        let retry = Retry { request, target, reason: String::new(), from: RetryFrom::Failure };
         let steps = StepChoices { rerun, skip: Vec::new() };
-        self.schedule_call(2, Command::RetrySteps(RetrySteps { retry, steps }), has_key);
+        self.schedule_call(2, Command::Retry(Retry { from: RetryFrom::Steps(steps), ..retry }), has_key);
     }
 
     /// Lets an execution that has just begun emit items and return steps. It does not wait for the replies, so an emit

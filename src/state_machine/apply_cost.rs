@@ -2,7 +2,7 @@
 
 use raftsman_domain::Action;
 
-use crate::schema::command::{Command, LogEntry, Reclaim, Return};
+use crate::schema::command::{Command, Envelope, LogEntry, Reclaim, Return};
 use crate::tables::state::Tables;
 
 /// Costs are in units of one plain job. An entry with this cost takes several milliseconds.
@@ -14,8 +14,8 @@ const FEW_TIMERS: usize = 32;
 
 pub(crate) fn is_slow(tables: &Tables, entry: &LogEntry) -> bool {
     let weight = |is_costly: bool| if is_costly { COSTLY } else { 1 };
-    let cost = |command: &Command| -> usize {
-        match command.innermost() {
+    let cost = |envelope: &Envelope| -> usize {
+        match &envelope.command {
             Command::Submit(submit) => {
                 submit.jobs.iter().map(|job| weight(job.is_periodic() || job.is_workflow())).sum()
             }

@@ -51,7 +51,7 @@ use raftsman_domain::Timestamp;
 
 use lifecycle::workflow::budget::Budget;
 use query::job_set::GateUsers;
-use schema::command::{Dispatch, Purge, RunClass};
+use schema::command::{Dispatch, Purge};
 use schema::row::{MetaRow, Row};
 use tables::digest::Digest;
 use tables::transaction::{Change, IdGenerator};
@@ -81,7 +81,7 @@ pub use query::pauses::GroupPause;
 pub use query::queue_depth::QueueHeads;
 pub use query::resolution::{Purpose, Resolution};
 pub use restore::{IdFloor, MissedPolicy, NoIdsLeft, Restore};
-pub use schema::command::{Command, LogEntry};
+pub use schema::command::{Command, Envelope, LogEntry};
 pub use schema::effect::Effect;
 pub use schema::key::Key;
 pub use schema::reply::Reply;
@@ -160,20 +160,15 @@ impl StateMachine {
         let mut applied =
             Applied { index, replies: Vec::with_capacity(entry.commands.len()), effects: Vec::new() };
         let mut digest = Digest::new(self.tables.meta.digest, index);
-        for command in &entry.commands {
-            let dispatch = match command {
-                Command::Dispatch(dispatch) => Some((dispatch, None)),
-                Command::DispatchOnly(it) => Some((&it.dispatch, Some(it.class))),
-                _ => None,
-            };
-            if let Some(dispatch) = dispatch {
+        for envelope in &entry.commands {
+            if let Command::Dispatch(dispatch) = &envelope.command {
                 // A dispatch can start the steps that the results earlier in this entry have released.
                 self.advance_workflows(&mut applied, &mut ids, &mut digest, &mut budget)?;
                 self.dispatch(dispatch, &mut applied, &mut ids, &mut digest)?;
                 continue;
             }
             let mut change = Change::new(&self.tables, &mut ids, &mut applied.effects, &mut self.writes);
-            applied.replies.push(apply::apply(&mut change, command)?);
+            applied.replies.push(apply::envelope::apply(&mut change, envelope)?);
             let (meta, disk_reads) = change.finish();
             self.commit_with_effects(&mut applied, meta, disk_reads, &mut digest);
         }
@@ -210,7 +205,7 @@ impl StateMachine {
     /// Applies the rounds of a dispatch, and joins their replies.
     fn dispatch(
         &mut self,
-        (dispatch, only): (&Dispatch, Option<RunClass>),
+        dispatch: &Dispatch,
         applied: &mut Applied,
         ids: &mut IdGenerator,
         digest: &mut Digest,
@@ -218,7 +213,7 @@ impl StateMachine {
         let (mut rest, mut reply) = (dispatch.clone(), None);
         while reply.is_none() || rest.runs_max > 0 {
             let mut change = Change::new(&self.tables, ids, &mut applied.effects, &mut self.writes);
-            let round = apply::dispatch::apply_round(&mut change, &rest, only)?;
+            let round = apply::dispatch::apply_round(&mut change, &rest)?;
             let (meta, disk_reads) = change.finish();
             self.commit_with_effects(applied, meta, disk_reads, digest);
             rest.runs_max = round.runs_left;

@@ -349,7 +349,7 @@ fn online(machine: &StateMachine) -> Result<Vec<SessionId>, BaseError> {
 fn disconnect(machine: &mut StateMachine, at: Timestamp, sessions: Vec<SessionId>) -> Result<(), BaseError> {
     let offline =
         |session| Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent });
-    let entry = LogEntry { at, commands: sessions.into_iter().map(offline).collect() };
+    let entry = LogEntry::new(at, sessions.into_iter().map(offline));
     // No workflow may start or create children before the restore has handled the missed runs.
     machine.apply_within(machine.applied_index() + 1, &entry, Budget::exhausted()).map(drop)
 }

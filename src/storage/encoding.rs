@@ -362,7 +362,7 @@ mod tests {
         assert_eq!(hex(&encode_membership(&membership)), golden);
         let blank = Entry { log_id: id, payload: Payload::Blank };
         assert_eq!(hex(&encode_entry(&blank)), "010000000000000005000000000000010200");
-        let tick = LogEntry { at: Timestamp::from_millis(1), commands: vec![Command::Tick] };
+        let tick = LogEntry::new(Timestamp::from_millis(1), [Command::Tick]);
         let normal = Entry { log_id: id, payload: Payload::Normal(Proposal::new(tick)) };
         let golden = "010000000000000005000000000000010201\
                       010100000000000000010000000d010000000000000000";
@@ -381,7 +381,7 @@ mod tests {
             let meta = SnapshotMeta { last_log_id: *stored.log_id(), last_membership: stored };
             assert_eq!(decode_snapshot_meta(encode_snapshot_meta(&meta)), Ok(meta));
         }
-        let tick = LogEntry { at: Timestamp::from_millis(9), commands: vec![Command::Tick, Command::Expire] };
+        let tick = LogEntry::new(Timestamp::from_millis(9), [Command::Tick, Command::Expire]);
         for payload in
             [Payload::Blank, Payload::Normal(Proposal::new(tick)), Payload::Membership(joint_membership())]
         {

@@ -4,7 +4,7 @@ use futures_util::future::BoxFuture;
 use raftsman_domain::Timestamp;
 use raftsman_jobtracker::{Committed, JobTracker};
 use raftsman_protocol::{Reason, RpcError};
-use raftsman_state_machine::{BaseError, Command, Rows, StateMachine};
+use raftsman_state_machine::{BaseError, Envelope, Rows, StateMachine};
 use tonic::Status;
 
 use super::handler_support::{DEADLINE, command_error, linearize_within, storage_error};
@@ -21,7 +21,7 @@ pub(crate) trait Backend: Sync {
     fn snapshot<'a>(&'a self, read: SnapshotReader<'a>) -> BoxFuture<'a, ()>;
     /// Waits until this node has applied the entry at `index` or, without one, all committed entries.
     fn catch_up(&self, index: Option<u64>) -> BoxFuture<'_, Result<(), Status>>;
-    fn commit(&self, command: Command) -> BoxFuture<'_, Result<Committed, Status>>;
+    fn commit(&self, envelope: Envelope) -> BoxFuture<'_, Result<Committed, Status>>;
 }
 
 pub(crate) type SnapshotReader<'a> = Box<dyn FnOnce(&Rows<'_>) + Send + 'a>;
@@ -100,9 +100,9 @@ impl Backend for JobTracker {
         })
     }
 
-    fn commit(&self, command: Command) -> BoxFuture<'_, Result<Committed, Status>> {
+    fn commit(&self, envelope: Envelope) -> BoxFuture<'_, Result<Committed, Status>> {
         Box::pin(async move {
-            self.command(command.admission_queue(), command, DEADLINE)
+            self.command(envelope.command.admission_queue(), envelope, DEADLINE)
                 .await
                 .map_err(|error| command_error(error).into())
         })

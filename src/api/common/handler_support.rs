@@ -9,7 +9,7 @@ use raftsman_protocol::{LOG_INDEX_TRAILER, Reason, RpcError, parse_id, pb, times
 use raftsman_state_machine::schema::command::{Fingerprint, JobRef, RequestKey};
 use raftsman_state_machine::schema::level;
 use raftsman_state_machine::schema::reply::Rejection;
-use raftsman_state_machine::{BaseError, Command, Rows, StateMachine};
+use raftsman_state_machine::{BaseError, Envelope, Rows, StateMachine};
 use tonic::Status;
 
 use super::backend::Backend;
@@ -18,9 +18,13 @@ use super::backend::Backend;
 pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Proposes a client's command and waits for its commit.
-pub(crate) async fn propose_command(tracker: &dyn Backend, command: Command) -> Result<Committed, Status> {
-    check_level(tracker, &command)?;
-    tracker.commit(command).await
+pub(crate) async fn propose_command(
+    tracker: &dyn Backend,
+    command: impl Into<Envelope>,
+) -> Result<Committed, Status> {
+    let envelope = command.into();
+    check_level(tracker, &envelope)?;
+    tracker.commit(envelope).await
 }
 
 /// Waits for a response that depends on a commit. On timeout, the outcome is unknown.
@@ -248,8 +252,8 @@ fn read_mark(requested: i32, read_index: u64, now: Timestamp) -> Option<pb::Read
 /// # Errors
 /// If the level is lower, because some JobTracker may not support the feature yet. Until the cluster is
 /// created, its level is unknown and the error is retryable.
-pub(crate) fn check_level(tracker: &dyn Backend, command: &Command) -> Result<(), Status> {
-    let needed = command.level();
+pub(crate) fn check_level(tracker: &dyn Backend, envelope: &Envelope) -> Result<(), Status> {
+    let needed = envelope.level();
     if needed <= level::FLOOR {
         return Ok(());
     }

@@ -6,11 +6,11 @@
 use raftsman_domain::RequestId;
 use raftsman_jobtracker::{Committed, JobTracker, ResponseCacheKey};
 use raftsman_protocol::pb;
-use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::command::{Fingerprint, RequestKey};
+use raftsman_state_machine::{Command, Envelope};
 use tonic::Status;
 
-use super::handler_support::{DEADLINE, command_error, request_key};
+use super::handler_support::request_key;
 
 /// A request id and the fingerprint of the request's content.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,11 +90,7 @@ impl StepKey {
     }
 
     pub(crate) async fn propose(self, tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
-        super::handler_support::check_level(tracker, &command)?;
-        tracker
-            .command_deduplicated(self.0, command, DEADLINE)
-            .await
-            .map_err(|error| command_error(error).into())
+        super::handler_support::propose_command(tracker, Envelope::from(command).with_request(self.0)).await
     }
 }
 

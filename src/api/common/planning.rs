@@ -5,13 +5,12 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use prost::Message as _;
 use raftsman_domain::{JobSpec, OnConflict, RequestId, Timestamp, WarningCode};
-use raftsman_jobtracker::{CallerContext, Committed};
+use raftsman_jobtracker::{Committed, on_behalf_of_caller};
 use raftsman_protocol::{Reason, RpcError, pb, timestamp};
 use raftsman_state_machine::planner::{Plan, PlanEffect, Trial, Work};
-use raftsman_state_machine::schema::command::bulk::InBulk;
-use raftsman_state_machine::schema::command::{Audited, Guarded, JobRef, TriggerWith};
+use raftsman_state_machine::schema::command::{JobRef, Trigger};
 use raftsman_state_machine::schema::row::FinalState;
-use raftsman_state_machine::{BaseError, Command, Reply, StateMachine};
+use raftsman_state_machine::{BaseError, Command, Envelope, Reply, StateMachine};
 use tonic::Status;
 
 use super::backend::{Backend, ReadCost, SnapshotReader};
@@ -100,14 +99,15 @@ impl<'a> Planning<'a> {
         new - u32::from(self.is_dry_run)
     }
 
-    async fn plan_and_commit(&self, command: Command) -> Result<Committed, Status> {
+    async fn plan_and_commit(&self, envelope: Envelope) -> Result<Committed, Status> {
         let backend = self.backend;
         // The leader has applied everything that it has acknowledged, and the plan of a submit only adds warnings.
-        if self.is_dry_run || !backend.is_leader() && !matches!(command, Command::Submit(_)) {
+        let only_warns = matches!(envelope.command, Command::Submit(_)) && envelope.precondition.is_none();
+        if self.is_dry_run || !backend.is_leader() && !only_warns {
             backend.catch_up(None).await?;
         }
         let now = backend.now();
-        let trial = backend.read(|machine| plan_for_caller(machine, command.clone(), now));
+        let trial = backend.read(|machine| plan_for_caller(machine, envelope.clone(), now));
         let Trial { reply, mut plans } = trial.map_err(|error| storage_error(&error))?;
         plans.iter_mut().for_each(|plan| self.repeats.confirm(plan));
         if !self.is_dry_run
@@ -123,7 +123,7 @@ impl<'a> Planning<'a> {
                 reply: reply.original().clone(),
             }
         } else {
-            self.commit_unplanned(command).await?
+            self.commit_unplanned(envelope).await?
         };
         if !matches!(done.reply, Reply::Rejected(_)) {
             *self.plans.lock() = plans;
@@ -131,11 +131,8 @@ impl<'a> Planning<'a> {
         Ok(done)
     }
 
-    fn commit_unplanned(&self, command: Command) -> BoxFuture<'_, Result<Committed, Status>> {
-        self.backend.commit(match self.bulk_request.clone() {
-            Some(request) => Command::InBulk(InBulk { request, inner: Box::new(command) }),
-            None => command,
-        })
+    fn commit_unplanned(&self, envelope: Envelope) -> BoxFuture<'_, Result<Committed, Status>> {
+        self.backend.commit(Envelope { bulk_request: self.bulk_request.clone(), ..envelope })
     }
 
     /// Plain submits and the triggers of healthy periodic jobs are frequent and always start new work, so they are not planned.
@@ -148,9 +145,9 @@ impl<'a> Planning<'a> {
             });
             row.is_some_and(|row| row.spec.is_periodic())
         };
-        match command.innermost() {
+        match command {
             Command::Submit(submit) => submit.jobs.iter().any(|job| job.is_periodic() || may_replace(job)),
-            Command::Trigger(operation) | Command::TriggerWith(TriggerWith { operation, .. }) => {
+            Command::Trigger(Trigger { operation, .. }) => {
                 let summary = self.backend.with_state(|machine| {
                     machine.tables().run_summary(machine.tables().resolve_job(&operation.job).ok()??).ok()?
                 });
@@ -159,29 +156,18 @@ impl<'a> Planning<'a> {
                         it.recent.iter().any(|run| run.final_state != FinalState::Succeeded)
                     })
             }
-            Command::Retry(_) | Command::RetrySteps(_) | Command::RetryFromStart(_) | Command::Update(_) => {
-                true
-            }
+            Command::Retry(_) | Command::Update(_) => true,
             _ => false,
         }
     }
 }
 
-/// Plans the command with the wrappers that its proposal gets, so that scopes and approvers apply.
-fn plan_for_caller(machine: &StateMachine, mut command: Command, now: Timestamp) -> Result<Trial, BaseError> {
-    let Some(caller) = CallerContext::current() else { return machine.tables().plan(&command, now) };
-    if let Some(guard) = caller.guard.as_deref() {
-        if let Some(rejection) = guard.check_request(&command) {
-            return Ok(Trial { reply: Reply::Rejected(rejection), plans: Vec::new() });
-        }
-        if guard.depends_on_state(&command) {
-            command = Command::Guarded(Guarded { guard: guard.clone(), inner: Box::new(command) });
-        }
+/// Plans the command in the envelope that its proposal gets, so that scopes and approvers apply.
+fn plan_for_caller(machine: &StateMachine, envelope: Envelope, now: Timestamp) -> Result<Trial, BaseError> {
+    match on_behalf_of_caller(envelope) {
+        Ok(envelope) => machine.tables().plan(&envelope, now),
+        Err(rejection) => Ok(Trial { reply: Reply::Rejected(rejection), plans: Vec::new() }),
     }
-    if command.is_auditable() {
-        command = Command::Audited(Audited { actor: caller.actor(), inner: Box::new(command) });
-    }
-    machine.tables().plan(&command, now)
 }
 
 impl Backend for Planning<'_> {
@@ -213,11 +199,11 @@ impl Backend for Planning<'_> {
         self.backend.catch_up(index)
     }
 
-    fn commit(&self, command: Command) -> BoxFuture<'_, Result<Committed, Status>> {
-        if self.is_dry_run || self.may_warn(&command) {
-            Box::pin(self.plan_and_commit(command))
+    fn commit(&self, envelope: Envelope) -> BoxFuture<'_, Result<Committed, Status>> {
+        if self.is_dry_run || self.may_warn(&envelope.command) {
+            Box::pin(self.plan_and_commit(envelope))
         } else {
-            self.commit_unplanned(command)
+            self.commit_unplanned(envelope)
         }
     }
 }

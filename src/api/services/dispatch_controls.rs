@@ -6,7 +6,6 @@ use raftsman_jobtracker::{Committed, JobTracker};
 use raftsman_protocol::{Reason, RpcError, pb, timestamp};
 use raftsman_state_machine::schema::command::{Drain, PauseQueue, ResumeQueue, SetSlots, Undrain};
 use raftsman_state_machine::schema::limits::CAPACITY_MAX;
-use raftsman_state_machine::schema::pause::PauseQueueUntil;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::schema::row::Hold;
 use raftsman_state_machine::{Command, LoadSnapshot, Reply};
@@ -40,9 +39,9 @@ pub(crate) async fn pause(
     let key = IdempotencyKey::of(request.idempotency.take(), "pause_group", &request)?;
     let node_group = group(&request.node_group)?;
     let (by, reason) = check_text_lengths(author(request.by), request.reason)?;
-    let pause = PauseQueue { node_group: node_group.clone(), by, reason };
+    let pause = PauseQueue { node_group: node_group.clone(), by, reason, until: None };
     let pause = match super::pauses::parse_end(tracker, request.end)? {
-        Some(until) => Command::PauseQueueUntil(PauseQueueUntil { pause, until }),
+        Some(until) => Command::PauseQueue(PauseQueue { until: Some(until), ..pause }),
         None => Command::PauseQueue(pause),
     };
     let (done, changed) = propose_switch(tracker, &key, pause).await?;

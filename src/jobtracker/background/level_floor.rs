@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use raftsman_raft::{ForwardedCaller, Member};
-use raftsman_state_machine::schema::command::{LogEntry, RaiseLevel, RequestKey};
+use raftsman_state_machine::schema::command::{LogEntry, RaiseLevel};
 use raftsman_state_machine::schema::level::FLOOR;
 use raftsman_state_machine::{Command, StateMachine};
 
@@ -93,10 +93,9 @@ async fn propose(tracker: &JobTracker, is_leader: bool) {
     let (from, now) = tracker.with_state(|machine: &StateMachine| (machine.feature_level(), machine.now()));
     let is_raised = if is_leader {
         raft.raise_time(now);
-        raft.propose(LogEntry { at: raft.now(), commands: vec![command] }).await.is_ok()
+        raft.propose(LogEntry::new(raft.now(), [command])).await.is_ok()
     } else {
-        let caller = ForwardedCaller { actor: None, token: None, submitter: None };
-        raft.forward(&RequestKey::None, &caller, &command, CALL_TIMEOUT).await.is_ok()
+        raft.forward(&ForwardedCaller::default(), &command.into(), CALL_TIMEOUT).await.is_ok()
     };
     if is_raised {
         raftsman_log::info!(from, to = FLOOR, "raised the feature level");

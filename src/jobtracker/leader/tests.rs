@@ -142,16 +142,21 @@ impl Term {
         self.state
             .handle_entry_result(self.now, proposed, Ok(applied))
             .expect("in-memory storage cannot fail");
-        Some(entry.commands)
+        Some(entry.commands.into_iter().map(|it| it.command).collect())
     }
 
     fn propose(&mut self, command: Command) -> Reply {
         let permit = self
             .admission
-            .try_acquire(AdmissionQueue::Request, queues::weight(&command))
+            .try_acquire(AdmissionQueue::Request, queues::weight(&command.clone().into()))
             .expect("the queue has capacity");
         let (reply, mut response) = oneshot::channel();
-        self.send(ToLeader::Propose { queue: AdmissionQueue::Request, command, permit, reply });
+        self.send(ToLeader::Propose {
+            queue: AdmissionQueue::Request,
+            envelope: command.into(),
+            permit,
+            reply,
+        });
         self.commit();
         match response.try_recv().expect("the command has a result") {
             ProposalOutcome::Applied { reply, .. } => reply,
@@ -169,12 +174,17 @@ impl Term {
 
     fn submit_jobs(&mut self, jobs: Vec<JobSpec>) {
         let jobs = jobs.into_iter().map(Arc::new).collect();
-        self.propose(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
+        self.propose(Command::Submit(Submit::new(RequestKey::None, jobs)));
     }
 
     fn cancel(&mut self, task: &str) -> Reply {
         let job = JobRef::Key(NodeGroup::new("g").expect("a name"), TaskId::new(task).expect("a name"));
-        self.propose(Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }))
+        self.propose(Command::Cancel(Cancel {
+            request: RequestKey::None,
+            job,
+            reason: String::new(),
+            rejects_approval: false,
+        }))
     }
 
     /// Delivers a message from a TaskTracker's stream.
@@ -455,10 +465,15 @@ fn submissions_are_throttled_only_while_a_backlog_drains() {
     let mut submits_in_an_entry = |term: &mut Term| {
         for batch in batches.by_ref().take(3) {
             let jobs = (0..256).map(|n| Arc::new(job(&format!("{batch}-{n}")))).collect();
-            let command = Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() });
+            let command = Command::Submit(Submit::new(RequestKey::None, jobs));
             let (permit, (reply, _)) =
                 (term.admission.try_acquire(AdmissionQueue::Request, 1).unwrap(), oneshot::channel());
-            term.send(ToLeader::Propose { queue: AdmissionQueue::Request, command, permit, reply });
+            term.send(ToLeader::Propose {
+                queue: AdmissionQueue::Request,
+                envelope: command.into(),
+                permit,
+                reply,
+            });
         }
         let submits = |all: Vec<Command>| all.iter().filter(|one| matches!(one, Command::Submit(_))).count();
         (submits(term.commit_entry().unwrap()), submits(term.commit()))
@@ -617,9 +632,9 @@ fn a_large_report_of_results_becomes_commands_that_replicas_can_decode() {
     let mut completed = 0;
     for command in term.commit() {
         let decoded = raftsman_state_machine::schema::codec::decode_command(
-            raftsman_state_machine::schema::codec::encode_command(&command),
+            raftsman_state_machine::schema::codec::encode_command(&command.into()),
         );
-        if let Command::Complete(complete) = decoded.expect("replicas can decode it") {
+        if let Command::Complete(complete) = decoded.expect("replicas can decode it").command {
             completed += complete.results.len();
         }
     }

@@ -9,13 +9,12 @@ use raftsman_domain::{JobSpec, TokenId};
 use raftsman_raft::{
     Digest, ForwardError, ForwardTarget, Forwarded, ForwardedCaller, Leadership, NotApplied, Submitter,
 };
-use raftsman_state_machine::schema::command::RequestKey;
-use raftsman_state_machine::{Command, JobState, Reply};
+use raftsman_state_machine::{Command, Envelope, JobState, Reply};
 use tokio::sync::oneshot;
 
 use super::JobTracker;
-use super::deduplication::{Origin, Proposal};
 use super::leader_changes::{LEADER_POLL, LeaderChanges};
+use super::proposals::Proposal;
 use crate::leader::admission::messages;
 use crate::leader::admission::queues::{group_of, jobs_of, weight};
 use crate::leader::admission::rate_limits::{QuotaExceeded, Source};
@@ -78,36 +77,6 @@ impl Committed {
 }
 
 impl JobTracker {
-    /// Proposes a command locally, or forwards it to the leader. If no leader accepts it, it is retried until
-    /// the deadline, so a change of leader only causes a delay.
-    ///
-    /// # Errors
-    /// [`CommandError::Unknown`] means that the command may have been applied. After any other error, it was
-    /// not.
-    pub async fn command(
-        &self,
-        queue: AdmissionQueue,
-        command: Command,
-        timeout: Duration,
-    ) -> Result<Committed, CommandError> {
-        self.route_guarded(Proposal::of(queue, RequestKey::None, command), timeout).await
-    }
-
-    /// Like [`JobTracker::command`], for a command that does not contain its own request key. A retry with
-    /// the same key gets the first reply.
-    ///
-    /// # Errors
-    /// [`CommandError::Unknown`] means that the command may have been applied. After any other error, it was
-    /// not.
-    pub async fn command_deduplicated(
-        &self,
-        request: RequestKey,
-        command: Command,
-        timeout: Duration,
-    ) -> Result<Committed, CommandError> {
-        self.route_guarded(Proposal::of(command.admission_queue(), request, command), timeout).await
-    }
-
     pub(super) async fn route(
         &self,
         proposal: Proposal,
@@ -121,7 +90,7 @@ impl JobTracker {
         loop {
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
             let tried = match self.leader() {
-                Some(leader) => self.propose_deduplicated(&leader, proposal.clone(), left).await,
+                Some(leader) => self.propose(&leader, proposal.clone(), left).await,
                 None if self.shared.raft.is_removed() => Err(CommandError::Removed),
                 None if !self.has_reached_level_floor() => Err(CommandError::NoLeader),
                 None => self.forward(&proposal, left).await,
@@ -137,23 +106,20 @@ impl JobTracker {
         LeaderChanges::from_now(self.leadership(), self.watch_leader())
     }
 
-    /// Proposes a command to the local leader. Deduplication has already been set up by
-    /// `propose_deduplicated`.
+    /// Proposes a command to the local leader.
     pub(super) async fn propose(
         &self,
         leader: &LeaderHandle,
-        queue: AdmissionQueue,
-        origin: Origin,
-        command: Command,
+        Proposal { queue, caller, envelope }: Proposal,
         timeout: Duration,
     ) -> Result<Committed, CommandError> {
-        let permit = match self.admit(leader, queue, &origin, &command) {
+        let permit = match self.admit(leader, queue, &caller, &envelope) {
             Ok(permit) => permit,
             // "Not applied" would be false for the retry of a request that was applied.
-            Err(rejection) => return self.first_reply(leader, &command).ok_or(rejection),
+            Err(rejection) => return self.first_reply(leader, &envelope).ok_or(rejection),
         };
         let (reply, mut response) = oneshot::channel();
-        let message = ToLeader::Propose { queue, command, permit, reply };
+        let message = ToLeader::Propose { queue, envelope, permit, reply };
         if leader.messages.send(message).is_err() {
             return Err(CommandError::NoLeader);
         }
@@ -185,17 +151,17 @@ impl JobTracker {
         &self,
         leader: &LeaderHandle,
         queue: AdmissionQueue,
-        origin: &Origin,
-        command: &Command,
+        caller: &ForwardedCaller,
+        envelope: &Envelope,
     ) -> Result<AdmissionPermit, CommandError> {
-        let adds_jobs = matches!(command.innermost(), Command::Submit(_) | Command::ApplyJobs(_));
+        let command = &envelope.command;
+        let adds_jobs = matches!(command, Command::Submit(_) | Command::ApplyJobs(_));
         // Output takes disk space like a submit. Quotas do not apply to it, because its job was already admitted.
         // A checkpoint is accepted like a result, because rejecting it would repeat finished work.
-        let adds_output =
-            matches!(command.innermost(), Command::BizLog(_) | Command::Emit(_) | Command::Signal(_));
+        let adds_output = matches!(command, Command::BizLog(_) | Command::Emit(_) | Command::Signal(_));
         let is_disk_low = (adds_jobs || adds_output) && self.lacks_disk_space();
-        let has_headroom = matches!(command.innermost(), Command::Submit(_))
-            && origin.submitter.as_deref().is_some_and(|submitter| self.is_running(submitter));
+        let has_headroom = matches!(command, Command::Submit(_))
+            && caller.submitter.as_deref().is_some_and(|submitter| self.is_running(submitter));
         if is_disk_low && (!has_headroom || self.is_disk_space_critical()) {
             let message = messages::disk_low(self.shared.options.disk_free_min_percent);
             return Err(CommandError::DiskLow { message });
@@ -206,7 +172,7 @@ impl JobTracker {
             let taken = self.quotas().charge(
                 tokio::time::Instant::now(),
                 source,
-                origin.token.as_ref(),
+                caller.token.as_ref(),
                 jobs,
                 |job| self.is_active(job),
             );
@@ -215,7 +181,7 @@ impl JobTracker {
                 message,
             })?;
         }
-        let (group, weight) = (group_of(command), weight(command));
+        let (group, weight) = (group_of(command), weight(envelope));
         let permit = match queue {
             AdmissionQueue::Request => leader.admission.try_acquire_request(group, weight),
             AdmissionQueue::Completion | AdmissionQueue::Log => leader.admission.try_acquire(queue, weight),
@@ -247,21 +213,15 @@ impl JobTracker {
     }
 
     /// Returns the stored reply if the command is a retry of a request that was applied.
-    fn first_reply(&self, leader: &LeaderHandle, command: &Command) -> Option<Committed> {
+    fn first_reply(&self, leader: &LeaderHandle, envelope: &Envelope) -> Option<Committed> {
         self.read(|machine| {
-            let reply = machine.tables().first_reply(&command.request_key()?).ok()??;
+            let reply = machine.tables().first_reply(&envelope.request_key()?).ok()??;
             Some(Committed::of(machine.applied_index(), leader.term, reply))
         })
     }
 
     async fn forward(&self, proposal: &Proposal, timeout: Duration) -> Result<Committed, CommandError> {
-        let Proposal { request, actor, origin, command, .. } = proposal;
-        let caller = ForwardedCaller {
-            actor: actor.clone(),
-            token: origin.token.clone(),
-            submitter: origin.submitter.clone(),
-        };
-        match self.shared.raft.forward(request, &caller, command, timeout).await {
+        match self.shared.raft.forward(&proposal.caller, &proposal.envelope, timeout).await {
             Ok(Forwarded { index, term, reply }) => Ok(Committed::of(index, term, reply)),
             Err(ForwardError::NotApplied { cause, reason }) => Err(match cause {
                 NotApplied::DiskLow => CommandError::DiskLow { message: reason },
@@ -295,9 +255,8 @@ impl JobTracker {
 impl ForwardTarget for JobTracker {
     fn forward(
         &self,
-        request: RequestKey,
-        ForwardedCaller { actor, token, submitter }: ForwardedCaller,
-        command: Command,
+        caller: ForwardedCaller,
+        envelope: Envelope,
         deadline: Duration,
     ) -> BoxFuture<'static, Result<Forwarded, ForwardError>> {
         let tracker = self.clone();
@@ -305,12 +264,11 @@ impl ForwardTarget for JobTracker {
             let Some(leader) = tracker.leader() else {
                 return Err(not_applied(NotApplied::LeaderUnavailable, &CommandError::NoLeader));
             };
-            if let Some(token) = &token {
+            if let Some(token) = &caller.token {
                 tracker.check_token(token, deadline).await?;
             }
-            let origin = Origin { token, submitter };
-            let proposal = Proposal { queue: command.admission_queue(), request, actor, origin, command };
-            match tracker.propose_deduplicated(&leader, proposal, deadline).await {
+            let proposal = Proposal { queue: envelope.command.admission_queue(), caller, envelope };
+            match tracker.propose(&leader, proposal, deadline).await {
                 Ok(committed) => {
                     let (index, term) = (committed.index, committed.term);
                     Ok(Forwarded { index, term, reply: committed.into_reply() })

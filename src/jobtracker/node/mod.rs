@@ -7,13 +7,12 @@ mod certificates;
 mod commands;
 #[cfg(feature = "server")]
 mod creation;
-mod deduplication;
 mod environment;
-mod guarded;
 mod leader_changes;
 #[cfg(feature = "server")]
 mod member_lookups;
 mod options;
+mod proposals;
 mod response_cache;
 #[cfg(feature = "server")]
 mod stalled_reads;

@@ -127,6 +127,7 @@ fn ended(applied: &AppliedEntry) -> Vec<RunId> {
         return outcome.ended.to_vec();
     }
     let commands = applied.entry.iter().flat_map(|entry| &entry.commands);
-    let completes = commands.filter_map(|it| if let Command::Complete(it) = it { Some(it) } else { None });
+    let completes =
+        commands.filter_map(|it| if let Command::Complete(it) = &it.command { Some(it) } else { None });
     completes.flat_map(|complete| complete.results.iter().map(|result| result.run)).collect()
 }

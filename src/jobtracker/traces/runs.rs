@@ -196,13 +196,13 @@ mod tests {
         spec.trace = Some(TraceContext { traceparent, tracestate: String::new() });
         let wait = Step { delay: Some(Millis::from_secs(1)), ..Step::new(StepName::new("wait").unwrap()) };
         spec.extension.workflow = Some(Arc::new(Workflow { steps: vec![wait], ..Workflow::default() }));
-        let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
+        let submit = Submit::new(RequestKey::None, vec![Arc::new(spec)]);
         let mut fixture = Fixture::new();
         let mut ended = Vec::new();
         for (second, command) in
             (2..).zip([Command::Submit(submit)].into_iter().chain(vec![Command::Tick; 4]))
         {
-            let entry = LogEntry { at: Timestamp::from_millis(second * 1000), commands: vec![command] };
+            let entry = LogEntry::new(Timestamp::from_millis(second * 1000), [command]);
             for effect in fixture.apply(entry).effects {
                 if let Effect::Finished(run) = effect
                     && !run.is_whole()

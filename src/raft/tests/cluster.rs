@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use raftsman_domain::{Identity, Millis, SystemClock};
 use raftsman_net::listener::ConnectionLimiter;
 use raftsman_net::tls::Port;
-use raftsman_state_machine::schema::command::{ClientOpen, RequestKey};
-use raftsman_state_machine::{Applied, Command, LogEntry};
+use raftsman_state_machine::schema::command::ClientOpen;
+use raftsman_state_machine::{Applied, Command, Envelope, LogEntry};
 use raftsman_storage::{Node, NodeId, StateOptions, StateStore, Store};
 use raftsman_test_kit::{ports, wait};
 use tempfile::TempDir;
@@ -64,13 +64,12 @@ struct Target {
 impl ForwardTarget for Target {
     fn forward(
         &self,
-        _: RequestKey,
         _: crate::ForwardedCaller,
-        command: Command,
+        envelope: Envelope,
         _: Duration,
     ) -> BoxFuture<'static, Result<Forwarded, ForwardError>> {
         let term = self.node.leadership().borrow().term;
-        let proposed = self.node.propose(LogEntry { at: self.node.now(), commands: vec![command] });
+        let proposed = self.node.propose(LogEntry::new(self.node.now(), [envelope]));
         Box::pin(async move {
             match proposed.await {
                 Ok(Applied { index, mut replies, .. }) => {
@@ -360,7 +359,7 @@ pub(super) fn command(name: &str) -> Command {
 }
 
 pub(super) fn entry(node: &TestNode, name: &str) -> LogEntry {
-    LogEntry { at: node.node.now(), commands: vec![command(name)] }
+    LogEntry::new(node.node.now(), [command(name)])
 }
 
 /// Runs a test scenario on a runtime that is separate from those of the nodes.

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use raftsman_domain::{Clock, Millis, SystemClock};
-use raftsman_state_machine::schema::command::RequestKey;
 use raftsman_state_machine::{Key, Reply};
 
 use super::super::{ProposeError, RaftConfig, ReadError, Role, pb};
@@ -37,7 +36,7 @@ fn nodes_converge_when_commands_are_sent_to_any_node() {
                 assert_eq!(error, ProposeError::NotLeader { leader: known });
                 let forwarded = target
                     .node
-                    .forward(&RequestKey::None, &crate::ForwardedCaller::default(), &command(&name), TIMEOUT)
+                    .forward(&crate::ForwardedCaller::default(), &command(&name).into(), TIMEOUT)
                     .await
                     .expect("the command must be forwarded");
                 assert_eq!(forwarded.term, cluster.nodes[leader].node.leadership().borrow().term);

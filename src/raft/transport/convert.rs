@@ -302,10 +302,7 @@ mod tests {
     }
 
     fn proposal() -> Proposal {
-        Proposal::new(LogEntry {
-            at: Timestamp::from_millis(5),
-            commands: vec![Command::Tick, Command::Expire],
-        })
+        Proposal::new(LogEntry::new(Timestamp::from_millis(5), [Command::Tick, Command::Expire]))
     }
 
     #[test]

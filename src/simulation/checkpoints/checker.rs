@@ -44,7 +44,7 @@ impl CheckpointChecker {
         machine: &StateMachine,
         history: &mut History,
     ) -> Result<(), CheckFailure> {
-        for command in entry.commands.iter().zip(&applied.replies) {
+        for command in entry.commands.iter().map(|it| &it.command).zip(&applied.replies) {
             match command {
                 (Command::Checkpoint(write), Reply::Checkpointed(reply)) => {
                     let run = history.executions[&write.execution].run;

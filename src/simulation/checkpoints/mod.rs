@@ -14,7 +14,7 @@ use std::sync::Arc;
 use raftsman_domain::{RunId, Schedule};
 use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::checkpoint::Signal;
-use raftsman_state_machine::schema::command::{JobRef, RequestKey, Retry, RetryTarget, Submit};
+use raftsman_state_machine::schema::command::{JobRef, RequestKey, Retry, RetryFrom, RetryTarget, Submit};
 
 use super::jobs;
 use super::tracker::Ms;
@@ -51,15 +51,17 @@ impl dyn Environment + '_ {
             (spec.extension.at_most_once, spec.retry.retries_max) = (true, 0);
         }
         let jobs = vec![Arc::new(spec)];
-        self.request_after(2, |request| Command::Submit(Submit { request, jobs, rejected: Vec::new() }));
+        self.request_after(2, |request| Command::Submit(Submit::new(request, jobs)));
     }
 
     /// The request names a run, because the checker must know whose checkpoints the retry continues.
     pub(super) fn retry_resumable(&mut self) {
         let Some(run) = self.recent_run() else { return };
-        let command = if self.rng().percent(25) { Command::RetryFromStart } else { Command::Retry };
+        let from = if self.rng().percent(25) { RetryFrom::Start } else { RetryFrom::Failure };
         let (delay, target) = (self.rng().between(2, 4_000), RetryTarget::Run(run));
-        self.request_after(delay, |request| command(Retry { request, target, reason: String::new() }));
+        self.request_after(delay, |request| {
+            Command::Retry(Retry { request, target, reason: String::new(), from })
+        });
     }
 
     /// Sends the signals that the model says are missing. A run that slept through its signal gets no second one, so

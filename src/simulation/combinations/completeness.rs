@@ -98,24 +98,21 @@ fn has_approval(step: &Step) -> bool {
     *approval || workflow.iter().flat_map(|nested| &nested.steps).any(has_approval)
 }
 
-/// Whether a command can revise a job. Such a command needs a [`Way`](super::case::Way), unless it only wraps another.
+/// Whether a command can revise a job. Such a command needs a [`Way`](super::case::Way).
 #[rustfmt::skip]
 pub(super) fn may_edit(command: &Command) -> bool {
     use Command as C;
     match command {
-        C::Submit(_) | C::Update(_) | C::ApplyJobs(_) | C::Deduplicated(_) | C::Audited(_) | C::Guarded(_) => true,
+        C::Submit(_) | C::Update(_) | C::ApplyJobs(_) => true,
         C::ClientOpen(_) | C::Cancel(_) | C::Terminate(_) | C::Retry(_) | C::Suspend(_) | C::Resume(_)
         | C::Trigger(_) | C::Delete(_) | C::TrackerOnline(_) | C::TrackerOffline(_) | C::Dispatch(_)
-        | C::DispatchOnly(_) | C::Return(_) | C::Complete(_) | C::Reclaim(_) | C::Plan(_) | C::Tick
+        | C::Return(_) | C::Complete(_) | C::Reclaim(_) | C::Plan(_) | C::Tick
         | C::BizLog(_) | C::Expire | C::SetLimits(_) | C::AckFeedback(_) | C::FeedbackFailed(_)
         | C::FeedbackRetry(_) | C::FeedbackDrop(_) | C::DeleteGroup(_) | C::PauseQueue(_) | C::ResumeQueue(_)
         | C::Drain(_) | C::Undrain(_) | C::SetSlots(_) | C::Stats(_) | C::SetAlarms(_) | C::AlarmsNotified(_)
         | C::SilenceAlarm(_) | C::RaiseLevel(_) | C::SetToken(_) | C::Note(_) | C::Purge(_) | C::Dismiss(_)
-        | C::PruneJobs(_) | C::TriggerWith(_) | C::SetTarget(_) | C::SetJobAlarms(_) | C::Emit(_)
-        | C::RetrySteps(_) | C::TrackerOnlineWith(_) | C::ChangeGate(_) | C::SetCalendar(_)
-        | C::StopWorkflow(_) | C::TrackerStopping(_) | C::ChangeScheduleSet(_) | C::Checkpoint(_) | C::Signal(_)
-        | C::RetryFromStart(_) | C::Conditional(_) | C::Overtake(_) | C::CancelWaiting(_)
-        | C::PauseQueueUntil(_) | C::SuspendWith(_) | C::PauseCluster(_) | C::ResumeCluster(_)
-        | C::InBulk(_) | C::IfHolder(_) | C::Reject(_) | C::CancelJobs(_) | C::FromOutbox(_) | C::ConfirmOutbox(_) => false,
+        | C::PruneJobs(_) | C::SetTarget(_) | C::SetJobAlarms(_) | C::Emit(_) | C::ChangeGate(_) | C::SetCalendar(_)
+        | C::TrackerStopping(_) | C::ChangeScheduleSet(_) | C::Checkpoint(_) | C::Signal(_) | C::Overtake(_)
+        | C::CancelWaiting(_) | C::PauseCluster(_) | C::ResumeCluster(_) | C::CancelJobs(_) | C::ConfirmOutbox(_) => false,
     }
 }

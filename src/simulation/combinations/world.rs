@@ -12,7 +12,7 @@ use raftsman_state_machine::schema::calendar::SetCalendar;
 use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, Signal, WriteCheckpoint};
 use raftsman_state_machine::schema::command::{
     Complete, Completion, Dispatch, JobOperation, JobRef, Overtake, Plan, RaiseLevel, RequestKey, Retry,
-    RetryTarget, Return, Submit, TrackerOnline, Update,
+    RetryFrom, RetryTarget, Return, Submit, TrackerOnline, Update,
 };
 use raftsman_state_machine::schema::job_set::{ApplyJobs, ApplyOutcome, JobDefinition};
 use raftsman_state_machine::schema::level::BATCH_PURGE;
@@ -83,6 +83,7 @@ impl World {
             kinds: Vec::new(),
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         };
         let Reply::Online(session) = world.run(Command::TrackerOnline(online)) else { panic!("no session") };
         world.set_calendar("bank".parse().unwrap(), &case.holidays);
@@ -118,11 +119,11 @@ impl World {
                     self.run(Command::Resume(operation(*child)));
                 }
             }
-            Event::Suspend => _ = self.run(Command::Suspend(operation(self.job))),
+            Event::Suspend => _ = self.run(Command::suspend(operation(self.job))),
             Event::Resume => _ = self.run(Command::Resume(operation(self.job))),
-            Event::Trigger => _ = self.run(Command::Trigger(operation(self.job))),
-            Event::Retry => self.retry(Command::Retry),
-            Event::RetryFromStart => self.retry(Command::RetryFromStart),
+            Event::Trigger => _ = self.run(Command::trigger(operation(self.job))),
+            Event::Retry => self.retry(RetryFrom::Failure),
+            Event::RetryFromStart => self.retry(RetryFrom::Start),
             Event::Checkpoint(operation) => self.write_checkpoints(operation),
             Event::Signal => self.signal(),
             Event::Rival => {
@@ -138,7 +139,7 @@ impl World {
         let revision =
             |world: &World| world.machine.tables().job_row(world.job).unwrap().map(|row| row.revision);
         let (before, may_edit) = (revision(self), completeness::may_edit(&command));
-        let entry = LogEntry { at: self.now, commands: vec![command] };
+        let entry = LogEntry::new(self.now, [command]);
         let mut applied = self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
         assert!(may_edit || revision(self) == before, "seed {}: {entry:?} edited the job", self.seed);
         applied.replies.remove(0)
@@ -260,7 +261,8 @@ impl World {
     }
 
     fn dispatch(&mut self) {
-        let reply = self.run(Command::Dispatch(Dispatch { session: self.session, runs_max: SLOTS }));
+        let reply =
+            self.run(Command::Dispatch(Dispatch { session: self.session, runs_max: SLOTS, only: None }));
         let Reply::Dispatched(dispatched) = reply else { panic!("{reply:?}") };
         let describe = |push: &Push| {
             let place = push.spec.extension.parent.as_ref().map(|parent| (&parent.step, parent.index));
@@ -332,11 +334,16 @@ impl World {
         })));
     }
 
-    fn retry(&mut self, command: fn(Retry) -> Command) {
+    fn retry(&mut self, from: RetryFrom) {
         let has_failed = |run: &RunView| matches!(&run.state, RunState::Ended(row) if matches!(row.final_state, FinalState::Failed | FinalState::Dead));
         if let Some(run) = self.runs().into_iter().rfind(has_failed) {
             let target = RetryTarget::Run(run.id);
-            self.run(command(Retry { request: RequestKey::None, target, reason: String::new() }));
+            self.run(Command::Retry(Retry {
+                request: RequestKey::None,
+                target,
+                reason: String::new(),
+                from,
+            }));
         }
     }
 
@@ -392,7 +399,7 @@ impl World {
 }
 
 fn submit(spec: JobSpec) -> Command {
-    Command::Submit(Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() })
+    Command::Submit(Submit::new(RequestKey::None, vec![Arc::new(spec)]))
 }
 
 fn apply(spec: JobSpec) -> Command {

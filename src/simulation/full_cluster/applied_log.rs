@@ -137,7 +137,9 @@ impl AppliedLog {
         })?;
         let has = |record: &LogRecord, reply: &Reply| {
             let commands = record.entry.iter().flat_map(|entry| &entry.commands);
-            commands.zip(record.replies.iter()).any(|(at, response)| at == command && response == reply)
+            commands
+                .zip(record.replies.iter())
+                .any(|(at, response)| at.command == *command && response == reply)
         };
         // A leader that rejects submits responds to a retry with the stored reply, and logs nothing.
         let found = has(record, reply)
@@ -155,8 +157,9 @@ impl AppliedLog {
 
     /// Returns the index of a command in the log, if it is there.
     pub(super) fn index_of(&self, wanted: &Command) -> Option<u64> {
-        let has =
-            |record: &LogRecord| record.entry.as_ref().is_some_and(|entry| entry.commands.contains(wanted));
+        let has = |record: &LogRecord| {
+            record.entry.as_ref().is_some_and(|entry| entry.commands.iter().any(|it| it.command == *wanted))
+        };
         self.records.iter().find(|(_, record)| has(record)).map(|(index, _)| *index)
     }
 }

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use raftsman_domain::{JobId, JobSpec, NodeGroup, Position, RequestId, RunId, TaskId};
 use raftsman_jobtracker::{CommandError, Committed};
 use raftsman_state_machine::schema::command::{
-    Cancel, Fingerprint, JobRef, RequestKey, Retry, RetryTarget, Submit, Terminate,
+    Cancel, Fingerprint, JobRef, RequestKey, Retry, RetryFrom, RetryTarget, Submit, Terminate,
 };
 use raftsman_state_machine::schema::reply::SubmitReply;
 use raftsman_state_machine::{Command, Reply, StateMachine};
@@ -77,7 +77,7 @@ impl World {
     pub(super) fn submit_once(&mut self, host: usize, spec: JobSpec, within: Duration) {
         if self.hosts[host].up.is_some() {
             let (request, has_key) = self.key();
-            let submit = Submit { request, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
+            let submit = Submit::new(request, vec![Arc::new(spec)]);
             let call =
                 self.clients.add(Call { retries: false, ..Call::new(Command::Submit(submit), has_key) });
             self.attempt(call, host, within);
@@ -358,15 +358,25 @@ impl World {
                 if self.rng.percent(20) {
                     self.race_cancel(&jobs[0]);
                 }
-                Command::Submit(Submit { request, jobs, rejected: Vec::new() })
+                Command::Submit(Submit::new(request, jobs))
             }
-            60..=84 => Command::Cancel(Cancel { request, job: self.pick_job(), reason: String::new() }),
+            60..=84 => Command::Cancel(Cancel {
+                request,
+                job: self.pick_job(),
+                reason: String::new(),
+                rejects_approval: false,
+            }),
             85..=92 => {
                 let runs: Vec<RunId> = self.history.executing().collect();
                 if runs.is_empty() {
                     return;
                 }
-                Command::Terminate(Terminate { request, run: *self.rng.pick(&runs), reason: String::new() })
+                Command::Terminate(Terminate {
+                    request,
+                    run: *self.rng.pick(&runs),
+                    reason: String::new(),
+                    cleanup: false,
+                })
             }
             _ if self.workload.kind == WorkloadKind::Checkpoints => return self.requests().retry_resumable(),
             _ => {
@@ -375,7 +385,7 @@ impl World {
                 }
                 let (job, _, _) = self.rng.pick(&self.clients.known).clone();
                 let target = RetryTarget::Run(RunId { job, number: self.rng.between(0, 2) });
-                Command::Retry(Retry { request, target, reason: String::new() })
+                Command::Retry(Retry { request, target, reason: String::new(), from: RetryFrom::Failure })
             }
         };
         self.schedule_call(command, has_key);
@@ -392,7 +402,10 @@ impl World {
 
     pub(super) fn cancel(&mut self, job: JobRef) {
         let (request, has_key) = self.key();
-        self.schedule_call(Command::Cancel(Cancel { request, job, reason: String::new() }), has_key);
+        self.schedule_call(
+            Command::Cancel(Cancel { request, job, reason: String::new(), rejects_approval: false }),
+            has_key,
+        );
     }
 
     fn pick_job(&mut self) -> JobRef {

@@ -6,10 +6,10 @@
 
 use raftsman_domain::{Millis, NodeGroup, Scope};
 use raftsman_state_machine::Command;
-use raftsman_state_machine::schema::command::bulk::CancelJobs;
+use raftsman_state_machine::schema::command::CancelJobs;
 use raftsman_state_machine::schema::command::{PauseQueue, ResumeQueue};
 use raftsman_state_machine::schema::level::FLOOR;
-use raftsman_state_machine::schema::pause::{ClusterPause, PauseCluster, PauseQueueUntil, ResumeCluster};
+use raftsman_state_machine::schema::pause::{ClusterPause, PauseCluster, ResumeCluster};
 
 use super::world::World;
 use crate::jobs::GROUPS;
@@ -40,9 +40,9 @@ impl World {
                 Command::PauseCluster(PauseCluster { scope: ClusterPause::Groups, by, reason, until })
             }
             PauseTarget::Group(index) => {
-                let pause = PauseQueue { node_group: group(index), by, reason };
+                let pause = PauseQueue { node_group: group(index), by, reason, until: None };
                 match until {
-                    Some(until) => Command::PauseQueueUntil(PauseQueueUntil { pause, until }),
+                    Some(until) => Command::PauseQueue(PauseQueue { until: Some(until), ..pause }),
                     None => Command::PauseQueue(pause),
                 }
             }

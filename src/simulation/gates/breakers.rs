@@ -11,7 +11,7 @@ use raftsman_state_machine::schema::gate::GateChange;
 use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::AttemptEnd;
-use raftsman_state_machine::{Applied, Command, LogEntry, Reply, StateMachine};
+use raftsman_state_machine::{Applied, Command, Envelope, LogEntry, Reply, StateMachine};
 
 use crate::coverage::RareEvent;
 use crate::history::{CheckFailure, History};
@@ -75,7 +75,7 @@ impl BreakerChecker {
         history: &mut History,
     ) -> Result<(), CheckFailure> {
         let (mut failed, mut may_reset, mut pushes) = (Vec::new(), BTreeSet::new(), Vec::new());
-        for (command, reply) in entry.commands.iter().zip(&applied.replies) {
+        for (Envelope { command, .. }, reply) in entry.commands.iter().zip(&applied.replies) {
             match (command, reply) {
                 (Command::Complete(complete), _) => {
                     for result in &complete.results {

@@ -24,7 +24,7 @@ struct Script {
 
 impl Script {
     fn run(&mut self, command: Command) -> Reply {
-        let entry = LogEntry { at: self.now, commands: vec![command] };
+        let entry = LogEntry::new(self.now, [command]);
         let mut applied = self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
         assert_eq!(self.machine.check().unwrap(), [], "after {entry:?}");
         applied.replies.remove(0)
@@ -91,7 +91,7 @@ fn runs(spec: JobSpec, holidays: &[i8], changes: &[(i8, &[i8])]) -> Runs {
     let (mut runs, mut number) = (Runs::default(), 0);
     it.run(Command::RaiseLevel(RaiseLevel { to: NEWEST }));
     it.set_holidays(holidays);
-    let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
+    let submit = Submit::new(RequestKey::None, vec![Arc::new(spec)]);
     let Reply::Submitted(replies) = it.run(Command::Submit(submit)) else { panic!("not a submit's reply") };
     let SubmitReply::Accepted(job) = replies[0] else { panic!("{replies:?}") };
     for (day, hour) in (10..20).flat_map(|day| [9, 12, 15].map(|hour| (day, hour))) {

@@ -94,7 +94,7 @@ impl dyn Environment + '_ {
     fn submit_after(&mut self, delay: u64, specs: Vec<JobSpec>) {
         let (request, jobs) = (self.request_key(), specs.into_iter().map(Arc::new).collect());
         let has_key = request != RequestKey::None;
-        self.schedule_call(delay, Command::Submit(Submit { request, jobs, rejected: Vec::new() }), has_key);
+        self.schedule_call(delay, Command::Submit(Submit::new(request, jobs)), has_key);
     }
 
     /// Submits a burst whose gaps are mostly shorter than the delay, and which often outlasts the maximum wait.

@@ -15,7 +15,7 @@ use raftsman_domain::{
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
 use raftsman_state_machine::schema::reply::{OperationReply, Push, SubmitReply};
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, AttemptEnd, FinalState, HistoryRow};
-use raftsman_state_machine::{Applied, Command, LogEntry, Reply, RunState, StateMachine};
+use raftsman_state_machine::{Applied, Command, Envelope, LogEntry, Reply, RunState, StateMachine};
 
 use crate::coverage::RareEvent;
 use crate::history::{CheckFailure, History};
@@ -107,7 +107,7 @@ impl StartChecker {
         // Failures come first, so a release in the same entry counts as the later event.
         let replaced = applied.replies.iter().flat_map(replaced_jobs).collect();
         self.read_runs(machine, &replaced, history);
-        for (command, reply) in entry.commands.iter().zip(&applied.replies) {
+        for (Envelope { command, .. }, reply) in entry.commands.iter().zip(&applied.replies) {
             match (command, reply) {
                 (Command::ChangeGate(change), Reply::Changed(true)) => self.changed(change, history),
                 (Command::Submit(submit), Reply::Submitted(replies)) => {

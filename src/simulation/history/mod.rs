@@ -22,8 +22,8 @@ use raftsman_domain::{
     Action, CalendarName, ClientId, ExecutionId, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, Parent,
     RequestId, RunId, SessionId, Timestamp, WorkCalendar,
 };
-use raftsman_state_machine::schema::command::{DispatchOnly, OfflineReason, ReclaimReason, RequestKey};
-use raftsman_state_machine::{Applied, Command, LogEntry, Reply};
+use raftsman_state_machine::schema::command::{OfflineReason, ReclaimReason, RequestKey, Suspend, Trigger};
+use raftsman_state_machine::{Applied, Command, Envelope, LogEntry, Reply};
 
 use super::coverage::{EventCounts, RareEvent};
 
@@ -171,7 +171,7 @@ impl History {
                 self.index, entry.at, self.true_time
             ));
         }
-        for (command, reply) in entry.commands.iter().zip(&applied.replies) {
+        for (Envelope { command, .. }, reply) in entry.commands.iter().zip(&applied.replies) {
             if let Some(of) = &self.trace {
                 let line = format!("{} at {}: {command:?} -> {reply:?}", self.index, self.now);
                 if line.contains(of) {
@@ -189,7 +189,6 @@ impl History {
             (Command::Submit(submit), reply) if self.is_first(&submit.request, reply)? => {
                 self.submitted(submit, reply)
             }
-            (Command::FromOutbox(rows), reply) => self.command(&rows.inner, reply),
             (Command::Cancel(cancel), reply) if self.is_first(&cancel.request, reply)? => {
                 self.cancel(&cancel.job, reply)
             }
@@ -199,26 +198,21 @@ impl History {
             (Command::Terminate(terminate), reply) if self.is_first(&terminate.request, reply)? => {
                 self.terminate(terminate.run, reply)
             }
-            (Command::Retry(retry) | Command::RetryFromStart(retry), reply)
-                if self.is_first(&retry.request, reply)? =>
-            {
-                self.retried(&retry.target, reply)
-            }
-            (Command::RetrySteps(request), reply) if self.is_first(&request.retry.request, reply)? => {
+            (Command::Retry(retry), reply) if self.is_first(&retry.request, reply)? => {
                 if let Reply::Retried(run) = reply
-                    && !request.steps.rerun.is_empty()
+                    && retry.from.choices().is_some_and(|steps| !steps.rerun.is_empty())
                 {
                     self.reruns.insert(run.job);
                 }
-                self.retried(&request.retry.target, reply)
+                self.retried(&retry.target, reply)
             }
             (Command::Emit(emit), reply) => self.emitted(emit, reply),
             (Command::Checkpoint(write), reply) => self.checkpointed(write.execution, reply),
             (Command::Signal(signal), reply) => self.signalled(signal, reply),
             (
-                Command::Suspend(action)
+                Command::Suspend(Suspend { operation: action, .. })
                 | Command::Resume(action)
-                | Command::Trigger(action)
+                | Command::Trigger(Trigger { operation: action, .. })
                 | Command::Delete(action),
                 reply,
             ) if self.is_first(&action.request, reply)? => self.record_operation(reply),
@@ -246,10 +240,7 @@ impl History {
                 }
                 Ok(())
             }
-            (
-                Command::Dispatch(dispatch) | Command::DispatchOnly(DispatchOnly { dispatch, .. }),
-                Reply::Dispatched(dispatched),
-            ) => {
+            (Command::Dispatch(dispatch), Reply::Dispatched(dispatched)) => {
                 if dispatched.pushes.is_empty() {
                     self.count_event(RareEvent::IdleDispatches);
                     if self.hold_on(dispatch.session).is_some_and(|until| self.now < until) {

@@ -19,8 +19,9 @@ impl Pauses {
     /// Records a command that was not rejected. A second pause can only lengthen the first.
     pub(super) fn record(&mut self, command: &Command) {
         match command {
-            Command::PauseQueue(pause) => self.pause_group(&pause.node_group, Timestamp::MAX),
-            Command::PauseQueueUntil(timed) => self.pause_group(&timed.pause.node_group, timed.until),
+            Command::PauseQueue(pause) => {
+                self.pause_group(&pause.node_group, pause.until.unwrap_or(Timestamp::MAX))
+            }
             Command::ResumeQueue(resume) => {
                 self.of_groups.remove(&resume.node_group);
                 self.exempt.insert(resume.node_group.clone());

@@ -21,7 +21,7 @@ use raftsman_jobtracker::leader::{
     ProposalOutcome, QueueCapacities, ToLeader, weight_of,
 };
 use raftsman_jobtracker::session_messages::{OUTBOX_MESSAGES_MAX, ToTracker};
-use raftsman_state_machine::{Applied, Command, LogEntry, Reply, find_purge};
+use raftsman_state_machine::{Applied, Command, Envelope, LogEntry, Reply, find_purge};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::tracker::{FromTracker, RECLAIM_AFTER};
@@ -113,9 +113,10 @@ impl LeaderTerm {
 
     pub(super) fn call(&mut self, now: Instant, call: u64, command: Command) {
         let (queue, (reply, outcome)) = (command.admission_queue(), oneshot::channel());
-        let permit = self.admit((queue, weight(&command)));
+        let envelope = Envelope::from(command);
+        let permit = self.admit((queue, weight(&envelope)));
         self.callers.push((call, outcome));
-        self.handle(now, ToLeader::Propose { queue, command, permit, reply });
+        self.handle(now, ToLeader::Propose { queue, envelope, permit, reply });
     }
 
     fn receive(&mut self, now: Instant, stream: u64, message: FromTracker) {

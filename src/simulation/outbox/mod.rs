@@ -10,7 +10,7 @@ use raftsman_domain::{JobSpec, Millis, NodeGroup, OnConflict, OutboxName, TaskId
 use raftsman_state_machine::schema::command::{RequestKey, SetLimits, Submit};
 use raftsman_state_machine::schema::level::FLOOR;
 use raftsman_state_machine::schema::limits::Limits;
-use raftsman_state_machine::schema::outbox::{ConfirmOutbox, FromOutbox, OutboxRowId};
+use raftsman_state_machine::schema::outbox::{ConfirmOutbox, OutboxRowId, OutboxRows};
 use raftsman_state_machine::schema::reply::SubmitReply;
 use raftsman_state_machine::{Command, Reply};
 use raftsman_test_seeds::Seeds;
@@ -138,13 +138,9 @@ impl Outbox {
             }
             Phase::Submit(page) => {
                 let (rows, jobs): (Vec<_>, _) = page.into_iter().unzip();
-                let inner = Box::new(Command::Submit(Submit {
-                    request: RequestKey::None,
-                    jobs,
-                    rejected: Vec::new(),
-                }));
-                let command = FromOutbox { outbox: name(), rows: rows.clone(), inner };
-                Phase::AwaitSubmit(world.call_in_term(Command::FromOutbox(command)), rows)
+                let outbox = Some(Box::new(OutboxRows { outbox: name(), rows: rows.clone() }));
+                let submit = Submit { outbox, ..Submit::new(RequestKey::None, jobs) };
+                Phase::AwaitSubmit(world.call_in_term(Command::Submit(submit)), rows)
             }
             Phase::AwaitSubmit(call, rows) => match world.calls.outcome(call) {
                 None => Phase::AwaitSubmit(call, rows),

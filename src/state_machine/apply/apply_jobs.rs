@@ -16,7 +16,7 @@ use crate::query::job_set::{
     Decision, JobPlan, Planner, Step, estimated_position, has_same_work, moves_end, pending_gates,
 };
 use crate::query::work::position;
-use crate::schema::command::{JobOperation, JobRef, RequestKey, Retry};
+use crate::schema::command::{JobOperation, JobRef, RequestKey, Retry, RetryFrom, Suspend};
 use crate::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, SetMemberRow,
 };
@@ -25,7 +25,6 @@ use crate::schema::level::Rule;
 use crate::schema::position::SchedulePosition;
 use crate::schema::reply::Reply;
 use crate::schema::row::{JobRow, LoggedOperation, Recurrence, Requester, Row, StoredReply};
-use crate::schema::workflow::StepChoices;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -165,8 +164,13 @@ fn execute(
             update::revise(change, id, old, spec)?;
             // If the retry needs a choice, the run stays in the dead queue, and the plan warns that nothing has started.
             if let Some(target) = target {
-                let request = Retry { request: RequestKey::None, target, reason: reason(command) };
-                retry::apply(change, &request, Some(&StepChoices::default()))?;
+                let request = Retry {
+                    request: RequestKey::None,
+                    target,
+                    reason: reason(command),
+                    from: RetryFrom::Failure,
+                };
+                retry::apply(change, &request)?;
             }
             (ApplyOutcome::Updated, id)
         }
@@ -186,8 +190,11 @@ fn execute(
             expected_revision: 0,
             reason: reason(command),
         };
-        let switch = if suspends { suspend::apply } else { resume::apply };
-        switch(change, &operation)?;
+        if suspends {
+            suspend::apply(change, &Suspend { operation, by: String::new(), until: None })?;
+        } else {
+            resume::apply(change, &operation)?;
+        }
     }
     let job = change.job(id)?;
     let revision = job.as_ref().map_or(0, |job| job.revision);

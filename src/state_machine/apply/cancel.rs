@@ -5,6 +5,8 @@
 //! gets no further attempt. Occurrences that are due but not yet settled are settled first, so that each of
 //! them appears in the run history. The job's backfills are cancelled with it.
 
+mod approval;
+
 use raftsman_domain::JobId;
 
 use crate::apply::common::{idempotency, job_lookup};
@@ -18,6 +20,9 @@ use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, cancel: &Cancel) -> Result<Reply, BaseError> {
+    if cancel.rejects_approval {
+        return approval::apply(change, cancel);
+    }
     idempotency::deduplicate(change, &cancel.request, |change| {
         let result = match job_lookup::find(change, &cancel.job)? {
             Some(job) => cancel_job(change, job, &Requester::of(&cancel.request, &cancel.reason))?,

@@ -7,7 +7,7 @@ use raftsman_domain::{JobId, RunId};
 use crate::apply::common::idempotency;
 use crate::lifecycle::active::had_only_run;
 use crate::lifecycle::stop::cancel_run;
-use crate::schema::command::bulk::CancelJobs;
+use crate::schema::command::CancelJobs;
 use crate::schema::limits::CANCEL_WAITING_MAX;
 use crate::schema::reply::Reply;
 use crate::schema::row::{LoggedOperation, Requester, StoredReply};

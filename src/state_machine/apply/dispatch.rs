@@ -33,13 +33,9 @@ pub(crate) struct Round {
     pub(crate) runs_left: u32,
 }
 
-pub(crate) fn apply_round(
-    change: &mut Change<'_>,
-    dispatch: &Dispatch,
-    only: Option<RunClass>,
-) -> Result<Round, BaseError> {
+pub(crate) fn apply_round(change: &mut Change<'_>, dispatch: &Dispatch) -> Result<Round, BaseError> {
     let rejected = |rejection| Ok(Round { reply: Reply::Rejected(rejection), runs_left: 0 });
-    let session = dispatch.session;
+    let Dispatch { session, only, .. } = *dispatch;
     let Some((group, identity, tracker)) = change.online(session)? else {
         return rejected(Rejection::UnknownSession(session));
     };

@@ -1,19 +1,21 @@
 //! Submits the jobs of outbox rows, and records each row in the same command. `schema::outbox` has the states of a row.
 
-use crate::Command;
+use crate::schema::command::Submit;
 use crate::schema::key::Key;
-use crate::schema::outbox::{ConfirmOutbox, FromOutbox, OutboxRowId, OutboxRowState};
+use crate::schema::outbox::{ConfirmOutbox, OutboxRowId, OutboxRowState, OutboxRows};
 use crate::schema::reply::{Reply, SubmitReply};
 use crate::schema::row::Row;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
-pub(super) fn submit(change: &mut Change<'_>, command: &FromOutbox) -> Result<Reply, BaseError> {
-    // The codec accepts nothing else.
-    let Command::Submit(submit) = command.inner.as_ref() else { return Ok(Reply::Done) };
-    change.prefetch(command.rows.iter().copied().map(Key::OutboxRow))?;
-    let mut replies = Vec::with_capacity(command.rows.len());
-    for (row, spec) in command.rows.iter().zip(&submit.jobs) {
+pub(super) fn submit(
+    change: &mut Change<'_>,
+    submit: &Submit,
+    source: &OutboxRows,
+) -> Result<Reply, BaseError> {
+    change.prefetch(source.rows.iter().copied().map(Key::OutboxRow))?;
+    let mut replies = Vec::with_capacity(source.rows.len());
+    for (row, spec) in source.rows.iter().zip(&submit.jobs) {
         let known = change.outbox_row(*row)?;
         let reply = match known {
             Some(_) => SubmitReply::KnownRow,
@@ -21,7 +23,7 @@ pub(super) fn submit(change: &mut Change<'_>, command: &FromOutbox) -> Result<Re
         };
         // A rejected row is not recorded, so that it can be submitted afresh. A deleted row that has come back is unconfirmed again.
         if !matches!(reply, SubmitReply::Conflict(_) | SubmitReply::Refused(_)) {
-            record(change, *row, known, OutboxRowState::Submitted(command.outbox.clone()))?;
+            record(change, *row, known, OutboxRowState::Submitted(source.outbox.clone()))?;
         }
         replies.push(reply);
     }

@@ -5,8 +5,6 @@
 //! long the pause lasts. Start deadlines still apply, and a job that relies on its previous cycle skips an
 //! occurrence while an earlier run waits. An unknown group can be paused before its first job is submitted.
 
-use raftsman_domain::Timestamp;
-
 use crate::schema::command::PauseQueue;
 use crate::schema::key::Key;
 use crate::schema::reply::Reply;
@@ -15,12 +13,8 @@ use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 /// A second pause changes the first only if it ends later.
-pub(super) fn apply(
-    change: &mut Change<'_>,
-    pause: &PauseQueue,
-    until: Option<Timestamp>,
-) -> Result<Reply, BaseError> {
-    let request = Hold::new(change.now(), &pause.by, &pause.reason, until);
+pub(super) fn apply(change: &mut Change<'_>, pause: &PauseQueue) -> Result<Reply, BaseError> {
+    let request = Hold::new(change.now(), &pause.by, &pause.reason, pause.until);
     let hold = match change.paused(&pause.node_group)? {
         Some(old) => old.lengthened_by(request),
         None => Some(request),

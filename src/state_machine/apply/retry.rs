@@ -22,24 +22,16 @@ use crate::schema::workflow::StepChoices;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
-/// Without step choices, the retry starts from the beginning.
-type Request<'a> = (&'a Retry, Option<&'a StepChoices>);
 type RetryResult = Result<Result<RunId, Rejection>, BaseError>;
 
-pub(super) fn apply(
-    change: &mut Change<'_>,
-    retry: &Retry,
-    steps: Option<&StepChoices>,
-) -> Result<Reply, BaseError> {
+pub(super) fn apply(change: &mut Change<'_>, retry: &Retry) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &retry.request, |change| {
         let retried = match &retry.target {
-            RetryTarget::Run(run) => retry_run(change, *run, (retry, steps))?,
-            RetryTarget::Unresolved(run) => retry_unless_resolved(change, *run, (retry, steps))?,
+            RetryTarget::Run(run) => retry_run(change, *run, retry)?,
+            RetryTarget::Unresolved(run) => retry_unless_resolved(change, *run, retry)?,
             RetryTarget::LastDead(job) => match job_lookup::last_dead_run(change, job)? {
-                Ok(run) if change.feature_level() >= EXTENSIONS => {
-                    retry_unless_resolved(change, run, (retry, steps))?
-                }
-                Ok(run) => retry_run(change, run, (retry, steps))?,
+                Ok(run) if change.feature_level() >= EXTENSIONS => retry_unless_resolved(change, run, retry)?,
+                Ok(run) => retry_run(change, run, retry)?,
                 Err(rejection) => Err(rejection),
             },
         };
@@ -47,7 +39,7 @@ pub(super) fn apply(
     })
 }
 
-fn retry_unless_resolved(change: &mut Change<'_>, run: RunId, request: Request<'_>) -> RetryResult {
+fn retry_unless_resolved(change: &mut Change<'_>, run: RunId, retry: &Retry) -> RetryResult {
     let Some(job) = change.job(run.job)? else { return Ok(Err(Rejection::UnknownRun(run))) };
     if let Some(rejection) = manual_run::child_rejection(run.job, &job) {
         return Ok(Err(rejection));
@@ -58,11 +50,12 @@ fn retry_unless_resolved(change: &mut Change<'_>, run: RunId, request: Request<'
         None if applied_work::has_succeeded_since(change, run, &job)? => {
             Ok(Err(Rejection::AlreadyRetried(run)))
         }
-        None => retry_run(change, run, request),
+        None => retry_run(change, run, retry),
     }
 }
 
-fn retry_run(change: &mut Change<'_>, run: RunId, (retry, steps): Request<'_>) -> RetryResult {
+fn retry_run(change: &mut Change<'_>, run: RunId, retry: &Retry) -> RetryResult {
+    let steps = retry.from.choices();
     if change.active_run(run)?.is_some() {
         return Ok(Err(Rejection::StillActive(run)));
     }

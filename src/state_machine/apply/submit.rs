@@ -41,6 +41,9 @@ enum ScheduleStart {
 }
 
 pub(super) fn apply(change: &mut Change<'_>, submit: &Submit) -> Result<Reply, BaseError> {
+    if let Some(rows) = &submit.outbox {
+        return super::outbox::submit(change, submit, rows);
+    }
     idempotency::deduplicate(change, &submit.request, |change| {
         submit_batch(change, submit).map(StoredReply::Submitted)
     })

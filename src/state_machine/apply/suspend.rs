@@ -7,33 +7,26 @@
 //!
 //! The job's active backfills are suspended with it. They have the same time of suspension, by which a resume finds them.
 
-use raftsman_domain::{JobId, Timestamp};
+use raftsman_domain::JobId;
 
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::is_active;
 use crate::lifecycle::workflow::control;
 use crate::lifecycle::{backfill, occurrences, suspension};
-use crate::schema::command::JobOperation;
+use crate::schema::command::{JobOperation, Suspend};
 use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::{OperationReply, Reply};
 use crate::schema::row::{ActiveRun, Hold, JobRow, LoggedOperation, PeriodicRow, Requester, StoredReply};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
-pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
-    apply_with(change, command, "", None)
-}
-
-/// Suspends the job until a time. If `by` is empty, the author is the audited caller.
-pub(super) fn apply_with(
+pub(super) fn apply(
     change: &mut Change<'_>,
-    command: &JobOperation,
-    by: &str,
-    until: Option<Timestamp>,
+    Suspend { operation: command, by, until }: &Suspend,
 ) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &command.request, |change| {
         let by = if by.is_empty() { change.caller() } else { by };
-        let request = Hold::new(change.now(), by, &command.reason, until);
+        let request = Hold::new(change.now(), by, &command.reason, *until);
         match job_lookup::find_with_revision(change, command)? {
             Ok((id, _)) => suspend(change, id, command, request).map(StoredReply::Operation),
             Err(result) => Ok(result),

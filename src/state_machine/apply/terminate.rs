@@ -3,6 +3,8 @@
 //!
 //! For a workflow, all active children are cancelled and no further step starts.
 
+mod cleanup;
+
 use raftsman_domain::ExecutionId;
 
 use crate::apply::common::idempotency;
@@ -16,6 +18,10 @@ use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, terminate: &Terminate) -> Result<Reply, BaseError> {
+    if terminate.cleanup { cleanup::apply(change, terminate) } else { stop_now(change, terminate) }
+}
+
+fn stop_now(change: &mut Change<'_>, terminate: &Terminate) -> Result<Reply, BaseError> {
     let run = terminate.run;
     idempotency::deduplicate(change, &terminate.request, |change| {
         let Some(live) = change.active_run(run)? else {

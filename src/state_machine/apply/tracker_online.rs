@@ -22,11 +22,8 @@ use crate::schema::row::{
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
-pub(super) fn apply(
-    change: &mut Change<'_>,
-    online: &TrackerOnline,
-    labels: &Labels,
-) -> Result<Reply, BaseError> {
+pub(super) fn apply(change: &mut Change<'_>, online: &TrackerOnline) -> Result<Reply, BaseError> {
+    let labels = &online.labels.clone().unwrap_or_default();
     let existing = change.tracker(&online.node_group, &online.identity)?;
     let same = existing.as_ref().filter(|row| row.is_online() && row.incarnation == online.incarnation);
     let session = match same {

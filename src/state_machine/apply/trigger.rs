@@ -17,7 +17,7 @@ use crate::lifecycle::checkpoints::waits;
 use crate::lifecycle::start::resubmission;
 use crate::lifecycle::workflow::approval;
 use crate::lifecycle::{manual_retry, manual_run, routing};
-use crate::schema::command::JobOperation;
+use crate::schema::command::Trigger;
 use crate::schema::effect::Effect;
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::level::{EXTENSIONS, Rule};
@@ -28,11 +28,8 @@ use crate::schema::row::{
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
-pub(super) fn apply(
-    change: &mut Change<'_>,
-    command: &JobOperation,
-    overrides: Option<&Arc<RunOverrides>>,
-) -> Result<Reply, BaseError> {
+pub(super) fn apply(change: &mut Change<'_>, command: &Trigger) -> Result<Reply, BaseError> {
+    let (command, overrides) = (&command.operation, command.overrides.as_ref());
     idempotency::deduplicate(change, &command.request, |change| {
         let (id, job) = match job_lookup::find_with_revision(change, command)? {
             Ok(found) => found,

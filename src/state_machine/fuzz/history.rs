@@ -22,20 +22,20 @@ use crate::schema::alarm::{AlarmReading, AlarmTransition};
 use crate::schema::codec;
 use crate::schema::command::{
     AckFeedback, AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, BizLog, Cancel, ClientOpen,
-    Complete, Completion, Deduplicated, Dispatch, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed,
-    FeedbackFailure, FeedbackRetry, FeedbackSelector, Fingerprint, GroupSample, JobOperation, JobPlan,
-    JobRef, OfflineReason, PauseQueue, Plan, Reclaim, ReclaimReason, RequestKey, ResumeQueue, Retry,
-    RetryTarget, Return, SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats, Submit,
-    Terminate, TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
+    Complete, Completion, Dispatch, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed, FeedbackFailure,
+    FeedbackRetry, FeedbackSelector, Fingerprint, GroupSample, JobOperation, JobPlan, JobRef, OfflineReason,
+    PauseQueue, Plan, Reclaim, ReclaimReason, RequestKey, ResumeQueue, Retry, RetryFrom, RetryTarget, Return,
+    SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats, Submit, Suspend, Terminate,
+    TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
 };
 use crate::schema::extension::CompletionExtension;
 use crate::schema::extension::OnlineExtension;
 use crate::schema::level::NEWEST;
 use crate::schema::limits::{CAPACITY_MAX, FIELDS, Limits};
-use crate::schema::pause::{ClusterPause, PauseCluster, PauseQueueUntil, ResumeCluster, SuspendWith};
+use crate::schema::pause::{ClusterPause, PauseCluster, ResumeCluster};
 use crate::schema::reply::{OperationReply, SubmitReply};
 use crate::schema::stats::{Histogram, TrackerStats};
-use crate::{Command, LogEntry, Reply};
+use crate::{Command, Envelope, LogEntry, Reply};
 
 /// The maximum number of entries per input. The invariant check reads all rows after each entry, so longer
 /// sequences only cost time.
@@ -55,7 +55,7 @@ pub fn log(data: &[u8]) -> usize {
         let length = u16::from_le_bytes([source.byte(), source.byte()]);
         let bytes = Bytes::copy_from_slice(source.slice(length.into()));
         let Ok(mut entry) = codec::decode_entry(bytes) else { continue };
-        entry.commands.retain(is_proposable);
+        entry.commands.retain(|it| is_proposable(&it.command));
         fixture.apply_at(index, entry);
     }
     fixture.machine.active_bytes()
@@ -158,19 +158,20 @@ impl KnownIds {
         }
     }
 
-    fn command(&self, source: &mut Source<'_>, at: u64) -> Command {
+    fn command(&self, source: &mut Source<'_>, at: u64) -> Envelope {
         let choice = source.byte();
         if choice >= 216 {
-            return self.job_command(source, choice);
+            return self.job_command(source, choice).into();
         }
         if choice >= 196 {
-            return self.job_set_command(source, at);
+            return self.job_set_command(source, at).into();
         }
-        match choice % 22 {
+        let command = match choice % 22 {
             0..=2 => Command::Submit(Submit {
                 request: self.request(source),
                 jobs: source.up_to(3, |source| job(source, at).into()),
                 rejected: source.up_to(1, |source| u32::from(source.byte() % 4)),
+                outbox: None,
             }),
             3 | 4 => Command::TrackerOnline(TrackerOnline {
                 node_group: group(source),
@@ -180,18 +181,22 @@ impl KnownIds {
                 kinds: source.up_to(2, kind),
                 held_executions: self.executions(source),
                 extension: online_extension(source.byte()),
+                labels: None,
             }),
-            5..=7 => {
-                Command::Dispatch(Dispatch { session: self.session(source), runs_max: source.byte().into() })
-            }
+            5..=7 => Command::Dispatch(Dispatch {
+                session: self.session(source),
+                runs_max: source.byte().into(),
+                only: None,
+            }),
             8..=10 => Command::Complete(Complete { results: source.up_to(3, |source| self.result(source)) }),
             11 => Command::Tick,
             12 => Command::Plan(Plan { jobs: source.up_to(2, |source| self.plan(source, at)) }),
-            13 if choice >= 110 => self.bulk_command(source, at),
+            13 if choice >= 110 => return self.bulk_command(source, at),
             13 => Command::Cancel(Cancel {
                 request: self.request(source),
                 job: self.job_ref(source),
                 reason: String::new(),
+                rejects_approval: false,
             }),
             14 => Command::Reclaim(Reclaim {
                 executions: self.executions(source),
@@ -211,17 +216,20 @@ impl KnownIds {
                     false => RetryTarget::LastDead(self.job_ref(source)),
                 },
                 reason: String::new(),
+                from: RetryFrom::Failure,
             }),
             17 => Command::Terminate(Terminate {
                 request: self.request(source),
                 run: self.run(source),
                 reason: String::new(),
+                cleanup: false,
             }),
             18 => self.rare_command(source, at),
             19 => Command::Update(self.update(source, at)),
-            20 => self.flow_control_command(source),
+            20 => return self.flow_control_command(source),
             _ => Command::Expire,
-        }
+        };
+        command.into()
     }
 
     fn job_command(&self, source: &mut Source<'_>, choice: u8) -> Command {
@@ -234,11 +242,11 @@ impl KnownIds {
         match choice % 4 {
             0 if source.flag() => {
                 let until = source.flag().then(|| pause_end(source));
-                Command::SuspendWith(Box::new(SuspendWith { operation: command, by: "ann".into(), until }))
+                Command::Suspend(Suspend { operation: command, by: "ann".into(), until })
             }
-            0 => Command::Suspend(command),
+            0 => Command::suspend(command),
             1 => Command::Resume(command),
-            2 => Command::Trigger(command),
+            2 => Command::trigger(command),
             _ => Command::Delete(command),
         }
     }
@@ -332,27 +340,24 @@ impl KnownIds {
         Update { request, job, expected_revision, patch, reason: String::new() }
     }
 
-    fn flow_control_command(&self, source: &mut Source<'_>) -> Command {
-        let command = self.unwrapped_flow_control_command(source);
+    fn flow_control_command(&self, source: &mut Source<'_>) -> Envelope {
+        let command = self.plain_flow_control_command(source);
         if !source.byte().is_multiple_of(4) {
-            return command;
+            return command.into();
         }
         let id =
             RequestId::new(format!("once{}", source.byte() & 3)).expect("the request id is alphanumeric");
-        Command::Deduplicated(Deduplicated {
-            id,
-            fingerprint: Fingerprint::of("fuzz", &[source.byte() & 3]),
-            inner: Box::new(command),
-        })
+        Envelope::from(command)
+            .with_request(RequestKey::Id { id, fingerprint: Fingerprint::of("fuzz", &[source.byte() & 3]) })
     }
 
-    fn unwrapped_flow_control_command(&self, source: &mut Source<'_>) -> Command {
+    fn plain_flow_control_command(&self, source: &mut Source<'_>) -> Command {
         let (node_group, identity) = (group(source), identity(source));
         let (by, reason) = ("ann".to_owned(), "r".repeat(source.below(4)));
         match source.byte() % 8 {
             5 => {
-                let pause = PauseQueue { node_group, by, reason };
-                Command::PauseQueueUntil(PauseQueueUntil { pause, until: pause_end(source) })
+                let pause = PauseQueue { node_group, by, reason, until: None };
+                Command::PauseQueue(PauseQueue { until: Some(pause_end(source)), ..pause })
             }
             6 => {
                 let until = source.flag().then(|| pause_end(source));
@@ -364,7 +369,7 @@ impl KnownIds {
                 })
             }
             7 => Command::ResumeCluster(ResumeCluster { scope: source.pick(&ClusterPause::ALL), by }),
-            0 => Command::PauseQueue(PauseQueue { node_group, by, reason }),
+            0 => Command::PauseQueue(PauseQueue { node_group, by, reason, until: None }),
             1 => Command::ResumeQueue(ResumeQueue { node_group }),
             2 => Command::Drain(Drain { node_group, identity, by, reason, leave: source.flag() }),
             3 => Command::Undrain(Undrain { node_group, identity }),

@@ -17,12 +17,11 @@ use std::collections::BTreeMap;
 use raftsman_domain::{RunId, Timestamp, Warning, WarningCode};
 
 use crate::apply::{self, apply_jobs};
-use crate::schema::command::Command;
+use crate::schema::command::{Command, Envelope};
 use crate::schema::job_set::{ApplyJobs, ApplyOutcome};
 use crate::schema::key::Key;
 use crate::schema::reply::{CancelReply, OperationReply, Reply, SubmitReply, UpdateReply};
 use crate::schema::row::Row;
-use crate::schema::workflow::StepChoices;
 use crate::tables::base_store::BaseError;
 use crate::tables::state::Tables;
 use crate::tables::transaction::{Change, IdGenerator};
@@ -73,8 +72,8 @@ impl Tables {
     ///
     /// # Errors
     /// Fails if the disk fails.
-    pub fn plan(&self, command: &Command, now: Timestamp) -> Result<Trial, BaseError> {
-        self.trial(command.innermost(), now, |change| apply::apply(change, command))
+    pub fn plan(&self, envelope: &Envelope, now: Timestamp) -> Result<Trial, BaseError> {
+        self.trial(&envelope.command, now, |change| apply::envelope::apply(change, envelope))
     }
 
     /// Like [`Tables::plan`], with gates and calendars that count as existing.
@@ -111,13 +110,7 @@ impl Tables {
 fn describe(change: &mut Change<'_>, command: &Command, reply: &Reply) -> Result<Vec<Plan>, BaseError> {
     let plan = match (command, reply) {
         (Command::Retry(retry), Reply::Retried(run)) => {
-            manual_run::retry(change, &retry.target, Some(&StepChoices::default()), *run)?
-        }
-        (Command::RetryFromStart(retry), Reply::Retried(run)) => {
-            manual_run::retry(change, &retry.target, None, *run)?
-        }
-        (Command::RetrySteps(it), Reply::Retried(run)) => {
-            manual_run::retry(change, &it.retry.target, Some(&it.steps), *run)?
+            manual_run::retry(change, &retry.target, retry.from.choices(), *run)?
         }
         (_, Reply::Operation(OperationReply::Triggered(run))) => manual_run::trigger(change, *run)?,
         (
@@ -129,7 +122,7 @@ fn describe(change: &mut Change<'_>, command: &Command, reply: &Reply) -> Result
             let runs = rows.active_rows(*job)?.into_iter().map(|(run, _)| run);
             Plan::dropping(runs.chain(crate::lifecycle::backfill::followers(change, *job)?))
         }
-        (Command::Terminate(it), Reply::Terminating(_)) => Plan::dropping([it.run]),
+        (Command::Terminate(it), Reply::Terminating(_)) if !it.cleanup => Plan::dropping([it.run]),
         (_, Reply::Operation(OperationReply::Dismissed(run))) => Plan::dropping([*run]),
         (_, Reply::Updated(UpdateReply::Updated(job, _))) => definition::changed(change, *job)?,
         (_, Reply::Submitted(replies)) => {

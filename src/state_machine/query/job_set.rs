@@ -21,7 +21,7 @@ use super::work::step_edits::EditedRun;
 pub(crate) use super::work::work_hash;
 use super::work::{is_same_apart_from_steps, is_same_work, normal_work_hash};
 use crate::schema::command::RetryTarget;
-use crate::schema::command::task_holder::TaskHolder;
+use crate::schema::command::TaskHolder;
 use crate::schema::job_set::{
     AppliedJob, ApplyOutcome, ApplyRefusal, JobDefinition, MemberExtension, SetMemberRow,
 };

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use raftsman_domain::{JobId, JobSet, NodeGroup, Scope, TaskId};
 
 use super::job_set::StoredJob;
-use crate::schema::command::task_holder::TaskHolder;
+use crate::schema::command::TaskHolder;
 use crate::schema::key::Key;
 use crate::schema::row::{JobRow, Row};
 use crate::schema::schedule_set::{Declarer, ScheduleRef};

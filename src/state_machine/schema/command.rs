@@ -1,49 +1,52 @@
 //! The commands in the replicated log. A command describes a request; `apply` decides its result.
 //!
-//! The order of variants and fields is part of the stored format (see `codec`). The constants in `limits`
-//! bound the size of a command, and the API checks them before the command enters the log.
+//! The order of fields, and of the variants of their types, is part of the stored format. `codec` writes the fields that serde
+//! skips. The constants in `limits` bound the size of a command, and the API checks them before the command enters the log.
 
-pub mod bulk;
+mod envelope;
 pub mod outbox;
-pub mod task_holder;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raftsman_domain::extension::Sparse;
 use raftsman_domain::{
-    Actor, AlarmId, AlarmRule, AlarmSubject, AlarmTarget, BizLogLine, ClientId, ExecutionId, Identity, JobId,
-    JobPatch, JobSpec, Kind, Labels, Millis, NodeGroup, Outcome, RequestId, RunId, RunOverrides, SessionId,
-    TaskId, Timestamp,
+    AlarmId, AlarmRule, AlarmSubject, AlarmTarget, BizLogLine, ClientId, ExecutionId, Identity, JobId,
+    JobPatch, JobSpec, Kind, Labels, Millis, NodeGroup, Outcome, RequestId, RunId, RunOverrides, Scope,
+    SessionId, TaskId, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use self::bulk::{CancelJobs, InBulk};
-use self::outbox::{ConfirmOutbox, FromOutbox};
-use self::task_holder::IfHolder;
+pub use self::envelope::{Envelope, Precondition, TaskHolder};
+use self::outbox::{ConfirmOutbox, OutboxRows};
 use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
 use super::calendar::SetCalendar;
 use super::checkpoint::{Signal, WriteCheckpoint};
 use super::extension::{CompletionExtension, NotifiedExtension, OnlineExtension, PlanExtension};
 use super::gate::ChangeGate;
-use super::guard::Guard;
 use super::job_alarm::SetJobAlarms;
 use super::job_set::{ApplyJobs, PruneJobs};
 use super::limits::{Limits, PURGE_MAX};
-use super::pause::{PauseCluster, PauseQueueUntil, ResumeCluster, SuspendWith};
+use super::pause::{PauseCluster, ResumeCluster};
 use super::schedule_set::ChangeScheduleSet;
 use super::stats::{Histogram, JobTrackerStats, QueueDepth, TrackerStats};
 use super::target::SetTarget;
 use super::token::SetToken;
-use super::workflow::{Emit, RetrySteps};
+use super::workflow::{Emit, StepChoices};
 
 /// One log entry: the cluster time that the leader confirmed, and a batch of commands that share one fsync.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEntry {
     pub at: Timestamp,
-    pub commands: Vec<Command>,
+    pub commands: Vec<Envelope>,
+}
+
+impl LogEntry {
+    pub fn new(at: Timestamp, commands: impl IntoIterator<Item = impl Into<Envelope>>) -> LogEntry {
+        LogEntry { at, commands: commands.into_iter().map(Into::into).collect() }
+    }
 }
 
 /// A change to the replicated state. `command_table` lists the properties of each command.
@@ -54,15 +57,14 @@ pub enum Command {
     Cancel(Cancel),
     Terminate(Terminate),
     Retry(Retry),
-    Suspend(JobOperation),
+    Suspend(Suspend),
     Resume(JobOperation),
-    Trigger(JobOperation),
+    Trigger(Trigger),
     Delete(JobOperation),
     Update(Update),
     TrackerOnline(TrackerOnline),
     TrackerOffline(TrackerOffline),
     Dispatch(Dispatch),
-    DispatchOnly(DispatchOnly),
     Return(Return),
     Complete(Complete),
     Reclaim(Reclaim),
@@ -86,45 +88,39 @@ pub enum Command {
     AlarmsNotified(AlarmsNotified),
     SilenceAlarm(SilenceAlarm),
     RaiseLevel(RaiseLevel),
-    Deduplicated(Deduplicated),
     SetToken(SetToken),
-    Audited(Audited),
-    Guarded(Guarded),
     Note(Note),
     Purge(Purge),
     Dismiss(Dismiss),
     ApplyJobs(ApplyJobs),
     PruneJobs(PruneJobs),
-    TriggerWith(TriggerWith),
     SetTarget(SetTarget),
     SetJobAlarms(SetJobAlarms),
     Emit(Emit),
-    RetrySteps(RetrySteps),
-    TrackerOnlineWith(TrackerOnlineWith),
     ChangeGate(Box<ChangeGate>),
     SetCalendar(SetCalendar),
-    /// Like `Terminate`, but the cleanup steps of a workflow still run.
-    StopWorkflow(Terminate),
     TrackerStopping(TrackerStopping),
     ChangeScheduleSet(ChangeScheduleSet),
     Checkpoint(WriteCheckpoint),
     Signal(Box<Signal>),
-    /// Like `Retry`, but the new run keeps no checkpoints, signals or steps.
-    RetryFromStart(Retry),
-    Conditional(Conditional),
     Overtake(Overtake),
     CancelWaiting(CancelWaiting),
-    PauseQueueUntil(PauseQueueUntil),
-    SuspendWith(Box<SuspendWith>),
     PauseCluster(PauseCluster),
     ResumeCluster(ResumeCluster),
-    InBulk(InBulk),
     CancelJobs(CancelJobs),
-    IfHolder(IfHolder),
-    /// Like `Cancel`, but only for a child that still waits for its approval.
-    Reject(Cancel),
-    FromOutbox(FromOutbox),
     ConfirmOutbox(ConfirmOutbox),
+}
+
+impl Command {
+    /// Suspends a job without an end, in the name of the audited caller.
+    pub fn suspend(operation: JobOperation) -> Command {
+        Command::Suspend(Suspend { operation, by: String::new(), until: None })
+    }
+
+    /// Triggers a job with its own input.
+    pub fn trigger(operation: JobOperation) -> Command {
+        Command::Trigger(Trigger { operation, overrides: None })
+    }
 }
 
 /// The idempotency key by which a retry of a mutating request is recognised.
@@ -181,6 +177,16 @@ pub struct Submit {
     /// command was proposed. `jobs` holds the other jobs in request order. The positions are recorded because
     /// a cron expression that is rejected now may have been accepted when the request was first sent.
     pub rejected: Vec<u32>,
+    /// The rows of an outbox from which the jobs come. They take the place of a request key, and no position is rejected.
+    #[serde(skip)]
+    pub outbox: Option<Box<OutboxRows>>,
+}
+
+impl Submit {
+    /// Submits jobs that have all passed validation.
+    pub fn new(request: RequestKey, jobs: Vec<Arc<JobSpec>>) -> Submit {
+        Submit { request, jobs, rejected: Vec::new(), outbox: None }
+    }
 }
 
 /// Cancels a job.
@@ -189,6 +195,21 @@ pub struct Cancel {
     pub request: RequestKey,
     pub job: JobRef,
     /// Written to the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
+    pub reason: String,
+    /// Cancels only a child that still waits for its approval.
+    #[serde(skip)]
+    pub rejects_approval: bool,
+}
+
+/// Cancels those of the jobs that are one-shot jobs as they were submitted, and have never started. Each ends as after a `Cancel`.
+/// The others are left alone, so that the caller can send a `Cancel` for each.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CancelJobs {
+    pub request: RequestKey,
+    /// At most [`super::limits::CANCEL_WAITING_MAX`].
+    pub jobs: Vec<JobId>,
+    /// The scope of the caller. A job outside it is left alone.
+    pub scope: Scope,
     pub reason: String,
 }
 
@@ -224,6 +245,9 @@ pub struct Terminate {
     pub run: RunId,
     /// Written to the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
     pub reason: String,
+    /// Whether the cleanup steps of a workflow still run.
+    #[serde(skip)]
+    pub cleanup: bool,
 }
 
 /// Manually retries a finished run.
@@ -233,6 +257,38 @@ pub struct Retry {
     pub target: RetryTarget,
     /// Written to the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
     pub reason: String,
+    #[serde(skip)]
+    pub from: RetryFrom,
+}
+
+/// What a retry keeps of the original run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum RetryFrom {
+    /// It keeps the checkpoints, signals and steps, and repeats what did not succeed.
+    #[default]
+    Failure,
+    /// Like `Failure`, but it also reruns or skips these steps.
+    Steps(StepChoices),
+    /// It keeps nothing.
+    Start,
+}
+
+impl RetryFrom {
+    /// Returns the exceptions to what the retry keeps, or `None` if it keeps nothing.
+    pub fn choices(&self) -> Option<&StepChoices> {
+        static NO_EXCEPTIONS: StepChoices = StepChoices { rerun: Vec::new(), skip: Vec::new() };
+        match self {
+            RetryFrom::Failure => Some(&NO_EXCEPTIONS),
+            RetryFrom::Steps(steps) => Some(steps),
+            RetryFrom::Start => None,
+        }
+    }
+}
+
+impl From<StepChoices> for RetryFrom {
+    fn from(steps: StepChoices) -> RetryFrom {
+        if steps == StepChoices::default() { RetryFrom::Failure } else { RetryFrom::Steps(steps) }
+    }
 }
 
 /// Selects the run to retry.
@@ -273,12 +329,29 @@ pub struct JobOperation {
     pub reason: String,
 }
 
-/// Triggers a job with input that applies to this run only.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TriggerWith {
+/// Suspends a job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Suspend {
     pub operation: JobOperation,
-    /// At most [`RunOverrides::BYTES_MAX`] bytes.
-    pub overrides: Arc<RunOverrides>,
+    /// The name that the caller gave for itself. If it is empty, the author is the audited caller.
+    pub by: String,
+    /// The time at which the cluster resumes the job by itself.
+    pub until: Option<Timestamp>,
+}
+
+impl Suspend {
+    /// Whether the command names its author or an end.
+    pub fn has_details(&self) -> bool {
+        !self.by.is_empty() || self.until.is_some()
+    }
+}
+
+/// Runs a job now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Trigger {
+    pub operation: JobOperation,
+    /// Input that applies to this run only, of at most [`RunOverrides::BYTES_MAX`] bytes.
+    pub overrides: Option<Arc<RunOverrides>>,
 }
 
 /// Changes fields of a job's specification. The change applies to all runs that have not been dispatched yet.
@@ -302,6 +375,9 @@ pub struct PauseQueue {
     pub node_group: NodeGroup,
     pub by: String,
     pub reason: String,
+    /// The time at which the cluster resumes the group by itself.
+    #[serde(skip)]
+    pub until: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -350,7 +426,7 @@ pub struct SetSlots {
 }
 
 /// Registers a TaskTracker that connected to a leader that does not know its session.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrackerOnline {
     pub node_group: NodeGroup,
     pub identity: Identity,
@@ -363,35 +439,11 @@ pub struct TrackerOnline {
     /// The executions that the TaskTracker is running or whose results are unacknowledged. All other
     /// executions of its previous session are reclaimed.
     pub held_executions: Vec<ExecutionId>,
+    /// The labels that the TaskTracker offers, if it names any.
+    #[serde(skip)]
+    pub labels: Option<Labels>,
     #[serde(skip)]
     pub extension: OnlineExtension,
-}
-
-/// Omits an unused extension, because the golden files record this text.
-impl std::fmt::Debug for TrackerOnline {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let TrackerOnline { node_group, identity, incarnation, capacity, kinds, held_executions, extension } =
-            self;
-        let mut shown = f.debug_struct("TrackerOnline");
-        shown
-            .field("node_group", node_group)
-            .field("identity", identity)
-            .field("incarnation", incarnation)
-            .field("capacity", capacity)
-            .field("kinds", kinds)
-            .field("held_executions", held_executions);
-        if *extension != OnlineExtension::default() {
-            shown.field("extension", extension);
-        }
-        shown.finish()
-    }
-}
-
-/// Registers a TaskTracker that offers labels.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TrackerOnlineWith {
-    pub online: TrackerOnline,
-    pub labels: Labels,
 }
 
 /// Why a TaskTracker is offline.
@@ -417,16 +469,10 @@ pub struct TrackerOffline {
 pub struct Dispatch {
     pub session: SessionId,
     pub runs_max: u32,
-}
-
-/// A [`Dispatch`] in a node group that has suspected poison jobs: runs that lost their TaskTracker twice and
-/// may be the cause of those crashes.
-///
-/// It starts no such job on a session that is already executing one. Below feature level 18, it starts nothing there.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DispatchOnly {
-    pub dispatch: Dispatch,
-    pub class: RunClass,
+    /// Set in a node group that has suspected poison jobs: runs that lost their TaskTracker twice and may be the cause of those
+    /// crashes. No such job then starts on a session that is already executing one. Below feature level 18, nothing starts there.
+    #[serde(skip)]
+    pub only: Option<RunClass>,
 }
 
 /// Distinguishes ordinary runs from suspected poison jobs.
@@ -627,55 +673,6 @@ pub struct SetLimits {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaiseLevel {
     pub to: u32,
-}
-
-/// Adds an idempotency key to a command that has none of its own. The command is applied once, and a retry
-/// gets the original reply.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Deduplicated {
-    pub id: RequestId,
-    pub fingerprint: Fingerprint,
-    /// A command for which [`Command::is_deduplicated_by_wrapper`] is true.
-    pub inner: Box<Command>,
-}
-
-/// Adds the caller's identity to a command, for the audit log.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Audited {
-    pub actor: Actor,
-    /// A command for which [`Command::is_auditable`] is true.
-    pub inner: Box<Command>,
-}
-
-/// Adds the caller's token scope to a job command. [`Audited`] wraps it, never the other way round.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Guarded {
-    pub guard: Guard,
-    pub inner: Box<Command>,
-}
-
-/// Makes a retry or a trigger conditional on its dry run. All other wrappers go around this one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Conditional {
-    /// The run that the dry run predicted. The plan has seen no run from that number on.
-    pub planned_run: RunId,
-    pub inner: Box<Command>,
-}
-
-impl Command {
-    /// The command inside all wrappers.
-    pub fn innermost(&self) -> &Command {
-        match self {
-            Command::Deduplicated(Deduplicated { inner, .. })
-            | Command::Audited(Audited { inner, .. })
-            | Command::Conditional(Conditional { inner, .. })
-            | Command::InBulk(InBulk { inner, .. })
-            | Command::IfHolder(IfHolder { inner, .. })
-            | Command::FromOutbox(FromOutbox { inner, .. })
-            | Command::Guarded(Guarded { inner, .. }) => inner.innermost(),
-            plain => plain,
-        }
-    }
 }
 
 /// Acknowledges feedback that the JobClients of a group have handled, so that it is not delivered again.

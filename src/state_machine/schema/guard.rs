@@ -1,4 +1,4 @@
-//! The scope that a `Guarded` command carries. `apply::common::scope_guard` checks commands against it.
+//! The scope that an envelope carries. `apply::common::scope_guard` checks the envelope's command against it.
 
 use raftsman_domain::{Kind, Scope};
 use serde::{Deserialize, Serialize};

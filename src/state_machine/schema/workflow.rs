@@ -12,7 +12,6 @@ use raftsman_domain::extension::{Extension as _, extension};
 use raftsman_domain::{ExecutionId, Item, JobId, Position, RunId, StepName, Timestamp, Workflow};
 use serde::{Deserialize, Serialize};
 
-use super::command::Retry;
 use super::row::{ActiveRun, ActiveState, FinalState};
 
 /// Identifies the rows of one root run and its retries.
@@ -344,13 +343,6 @@ pub struct Emit {
     pub first: u32,
     pub items: Vec<Item>,
     pub steps: Option<Arc<Workflow>>,
-}
-
-/// Retries a workflow and reruns or skips some of its steps.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RetrySteps {
-    pub retry: Retry,
-    pub steps: StepChoices,
 }
 
 impl PendingEdit {

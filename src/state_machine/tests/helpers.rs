@@ -8,6 +8,7 @@ use raftsman_domain::{
 };
 
 use crate::fixture::Fixture;
+use crate::schema::codec::{decode_command, encode_command};
 use crate::schema::command::{
     Cancel, Complete, Completion, Dispatch, JobOperation, JobRef, OfflineReason, RequestKey, Submit,
     Terminate, TrackerOffline, TrackerOnline, Update,
@@ -15,7 +16,7 @@ use crate::schema::command::{
 use crate::schema::level::{FIRST, NEWEST};
 use crate::schema::reply::{Push, SubmitReply, UpdateReply};
 use crate::schema::row::{ActiveRun, FinalState, HistoryRow, Row};
-use crate::{Command, Key, LogEntry, Reply};
+use crate::{Command, Envelope, Key, LogEntry, Reply};
 
 const SLOTS: u32 = 64;
 
@@ -27,7 +28,7 @@ impl Fixture {
 
     pub(super) fn with_tracker_at(level: u32) -> Fixture {
         let mut it = Fixture::at_level(level);
-        it.entry(Vec::new());
+        it.entry(Vec::<Command>::new());
         it.connect("w");
         it
     }
@@ -66,6 +67,7 @@ impl Fixture {
             kinds: Vec::new(),
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         }));
         let Reply::Online(session) = reply else { panic!("{reply:?}") };
         session
@@ -82,8 +84,7 @@ impl Fixture {
 
     pub(super) fn submit(&mut self, spec: JobSpec) -> RunId {
         let jobs = vec![Arc::new(spec)];
-        let reply =
-            self.run(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
+        let reply = self.run(Command::Submit(Submit::new(RequestKey::None, jobs)));
         let Reply::Submitted(results) = &reply else { panic!("{reply:?}") };
         let (SubmitReply::Accepted(job) | SubmitReply::Replaced(job, _)) = results[0] else {
             panic!("{reply:?}")
@@ -163,15 +164,20 @@ pub(super) fn completion(push: &Push, action: Action) -> Completion {
 }
 
 pub(super) fn dispatch(session: SessionId) -> Command {
-    Command::Dispatch(Dispatch { session, runs_max: SLOTS })
+    Command::Dispatch(Dispatch { session, runs_max: SLOTS, only: None })
 }
 
 pub(super) fn cancel(job: JobId) -> Command {
-    Command::Cancel(Cancel { request: RequestKey::None, job: JobRef::Id(job), reason: String::new() })
+    Command::Cancel(Cancel {
+        request: RequestKey::None,
+        job: JobRef::Id(job),
+        reason: String::new(),
+        rejects_approval: false,
+    })
 }
 
 pub(super) fn terminate(run: RunId) -> Command {
-    Command::Terminate(Terminate { request: RequestKey::None, run, reason: String::new() })
+    Command::Terminate(Terminate { request: RequestKey::None, run, reason: String::new(), cleanup: false })
 }
 
 pub(super) fn operation(job: JobId) -> JobOperation {
@@ -186,4 +192,12 @@ pub(super) fn operation(job: JobId) -> JobOperation {
 pub(super) fn update(job: JobId, patch: JobPatch) -> Command {
     let (request, job, patch) = (RequestKey::None, JobRef::Id(job), Some(Box::new(patch)));
     Command::Update(Update { request, job, expected_revision: 0, patch, reason: "by hand".into() })
+}
+
+/// Encodes a command or an envelope, and asserts that its bytes decode to the same.
+pub(super) fn round_trip(command: &(impl Clone + Into<Envelope>)) -> Bytes {
+    let envelope = command.clone().into();
+    let bytes = encode_command(&envelope);
+    assert_eq!(decode_command(bytes.clone()), Ok(envelope));
+    bytes
 }

@@ -16,7 +16,7 @@ use crate::schema::limits::{ALARM_QUEUE_MAX, ALARM_QUEUE_MERGE_FROM, ALARM_QUEUE
 use crate::schema::row::{FinalState, Row};
 use crate::schema::run_summary::RunSummaryRow;
 use crate::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
-use crate::{Command, Key, LogEntry};
+use crate::{Command, Envelope, Key, LogEntry};
 
 /// Returns a fixture with one TaskTracker in the node group `trade`. The first job gets the id 2.0.
 fn at_level(level: u32) -> Fixture {
@@ -29,7 +29,7 @@ impl Fixture {
     /// Applies a script line after `edit` has changed the jobs that it submits.
     fn play_with(&mut self, line: &str, edit: impl Fn(&mut JobSpec)) {
         let mut entry = self.parse(line);
-        for command in &mut entry.commands {
+        for Envelope { command, .. } in &mut entry.commands {
             if let Command::Submit(submit) = command {
                 submit.jobs.iter_mut().for_each(|spec| edit(Arc::make_mut(spec)));
             }
@@ -173,7 +173,7 @@ fn failure_after_a_success_notifies_again_and_survives_a_stale_recovery() {
         let change = AlarmChange { rule: AlarmRule::JobFailed, subject, to: AlarmState::Recovered };
         let changes = vec![(change, seen.extension.job.map(|job| *job))];
         let commands = vec![Command::SetJobAlarms(SetJobAlarms { changes })];
-        it.apply(LogEntry { at: Timestamp::from_millis(2001), commands });
+        it.apply(LogEntry::new(Timestamp::from_millis(2001), commands));
         assert_eq!(it.only_alarm(AlarmRule::JobFailed).is_raised(), stays_raised);
     }
 }
@@ -201,7 +201,7 @@ fn only_tags_that_a_route_names_separate_one_shot_failures() {
         route: TargetRoute { tags: vec!["eu".parse().unwrap()], ..TargetRoute::default() },
     };
     let set = SetTarget { name: "europe".parse().unwrap(), target: Some(Box::new(target)) };
-    it.apply(LogEntry { at: Timestamp::from_millis(0), commands: vec![Command::SetTarget(set)] });
+    it.apply(LogEntry::new(Timestamp::from_millis(0), [Command::SetTarget(set)]));
     for n in 0..20 {
         let tags = [if n < 5 { "eu" } else { "asia" }.to_owned(), format!("order-{n}")];
         it.play_with(&format!("at 0 submit t{n} trade"), |spec| {
@@ -368,7 +368,7 @@ fn full_queue_merges_into_the_next_occasion_and_keeps_alarms_that_it_cannot_take
             (change, row.extension.job.map(|job| *job))
         });
         let commands = vec![Command::SetJobAlarms(SetJobAlarms { changes: changes.collect() })];
-        it.apply(LogEntry { at: Timestamp::from_millis(2), commands });
+        it.apply(LogEntry::new(Timestamp::from_millis(2), commands));
     };
     (0..5 + ALARM_QUEUE_MAX - ALARM_QUEUE_MERGE_FROM + 1).for_each(&mut fail);
     let alarms = it.alarms(AlarmRule::RunFailures);

@@ -32,7 +32,11 @@ use raftsman_domain::{
 };
 
 use super::alarm_model::Alarms;
-use crate::schema::command::{Command, Fingerprint, LogEntry, RequestKey, RetryTarget};
+use crate::Envelope;
+use crate::schema::command::{
+    Cancel, Command, Fingerprint, LogEntry, RequestKey, Retry, RetryFrom, RetryTarget, Submit, TrackerOnline,
+    Trigger,
+};
 use crate::schema::limits::Limits;
 use crate::schema::outbox::{OutboxRowId, OutboxRowState};
 use crate::schema::reply::{Rejection, Reply, SubmitReply};
@@ -327,8 +331,8 @@ impl Model {
         entry
             .commands
             .iter()
-            .map(|command| {
-                let mut reply = self.command(command);
+            .map(|envelope| {
+                let mut reply = self.envelope(envelope);
                 self.end_turns();
                 self.settle_retries();
                 self.settle_suspensions();
@@ -351,8 +355,30 @@ impl Model {
         *self.coverage.entry(case).or_default() += 1;
     }
 
+    fn envelope(&mut self, envelope: &Envelope) -> Reply {
+        let Envelope { actor: _, request_id, guard, bulk_request: _, precondition, command } = envelope;
+        assert!(guard.is_none(), "the model has no tokens; `guard` tests these");
+        assert!(precondition.is_none(), "the model has no plans; the API's combinations test these");
+        match request_id.clone() {
+            Some((id, fingerprint)) => {
+                self.deduplicate(&RequestKey::Id { id, fingerprint }, |model| model.command(command))
+            }
+            None => self.command(command),
+        }
+    }
+
     fn command(&mut self, command: &Command) -> Reply {
         match command {
+            Command::Cancel(Cancel { rejects_approval: true, .. })
+            | Command::Retry(Retry { from: RetryFrom::Steps(_), .. })
+            | Command::TrackerOnline(TrackerOnline { labels: Some(_), .. })
+            | Command::Emit(_) => unreachable!("the model has no workflows or labels"),
+            Command::Retry(Retry { from: RetryFrom::Start, .. })
+            | Command::Checkpoint(_)
+            | Command::Signal(_) => {
+                unreachable!("the model has no checkpoints")
+            }
+            Command::Submit(Submit { outbox: Some(rows), jobs, .. }) => self.submit_rows(rows, jobs),
             Command::ClientOpen(_) => {
                 let client = ClientId(self.next_id());
                 self.clients.insert(client, Client { used: minute(self.now), ..Client::default() });
@@ -371,33 +397,29 @@ impl Model {
             Command::Cancel(cancel) => {
                 self.deduplicate(&cancel.request, |model| Reply::Cancelled(model.cancel(&cancel.job)))
             }
-            Command::Terminate(it) | Command::StopWorkflow(it) => {
-                self.deduplicate(&it.request, |model| model.terminate(it.run))
-            }
+            Command::Terminate(it) => self.deduplicate(&it.request, |model| model.terminate(it.run)),
             Command::Retry(it) => self.deduplicate(&it.request, |model| match &it.target {
                 RetryTarget::Run(run) => model.retry(*run),
                 RetryTarget::Unresolved(run) => model.retry_unresolved(*run),
                 RetryTarget::LastDead(job) => model.retry_last_dead(job),
             }),
             Command::Dismiss(it) => self.deduplicate(&it.request, |model| model.dismiss(&it.run)),
-            Command::Suspend(operation) => self.deduplicate(&operation.request, |model| {
-                model.apply_operation(operation, |model, id| model.suspend_until(id, None))
-            }),
-            Command::SuspendWith(it) => self.deduplicate(&it.operation.request, |model| {
+            Command::Suspend(it) => self.deduplicate(&it.operation.request, |model| {
                 model.apply_operation(&it.operation, |model, id| model.suspend_until(id, it.until))
             }),
             Command::Resume(operation) => {
                 self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::resume))
             }
-            Command::Trigger(operation) => {
+            Command::Trigger(Trigger { operation, overrides: None }) => {
                 self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::trigger))
             }
             Command::Delete(operation) => {
                 self.deduplicate(&operation.request, |model| model.delete_job(operation))
             }
             Command::Update(it) => self.deduplicate(&it.request, |model| Reply::Updated(model.update(it))),
-            Command::PauseQueue(it) => self.pauses.pause_group(&it.node_group, Timestamp::MAX),
-            Command::PauseQueueUntil(it) => self.pauses.pause_group(&it.pause.node_group, it.until),
+            Command::PauseQueue(it) => {
+                self.pauses.pause_group(&it.node_group, it.until.unwrap_or(Timestamp::MAX))
+            }
             Command::ResumeQueue(it) => self.pauses.resume_group(&it.node_group),
             Command::PauseCluster(it) => self.pause_cluster(it),
             Command::ResumeCluster(it) => self.resume_cluster(it.scope),
@@ -406,10 +428,7 @@ impl Model {
             Command::SetSlots(it) => self.set_slots(it),
             Command::TrackerOnline(online) => Reply::Online(self.online(online)),
             Command::TrackerOffline(offline) => self.offline(offline.session),
-            Command::Dispatch(dispatch) => self.dispatch(dispatch.session, dispatch.runs_max, None),
-            Command::DispatchOnly(it) => {
-                self.dispatch(it.dispatch.session, it.dispatch.runs_max, Some(it.class))
-            }
+            Command::Dispatch(dispatch) => self.dispatch(dispatch.session, dispatch.runs_max, dispatch.only),
             Command::Return(it) => {
                 it.executions.iter().for_each(|execution| self.return_execution(*execution, it.started));
                 Reply::Done
@@ -497,39 +516,22 @@ impl Model {
                 self.level = self.level.max(raise.to);
                 Reply::Changed(rises)
             }
-            Command::Deduplicated(once) => {
-                let key = RequestKey::Id { id: once.id.clone(), fingerprint: once.fingerprint };
-                self.deduplicate(&key, |model| model.command(&once.inner))
-            }
-            Command::Guarded(_) => unreachable!("the model has no tokens; `guard` tests these"),
-            Command::Conditional(_) | Command::IfHolder(_) | Command::Reject(_) => {
-                unreachable!("the model has no plans or approvals; the API's combinations test these")
-            }
-            Command::Audited(audited) => self.command(&audited.inner),
             Command::Note(_) => Reply::Done,
             Command::ApplyJobs(it) => self.deduplicate(&it.request, |model| model.apply_jobs(it)),
             Command::ChangeScheduleSet(it) => self.change_schedule_set(it),
             Command::PruneJobs(it) => self.deduplicate(&it.request, |model| model.prune_jobs(it)),
-            Command::TriggerWith(it) => {
-                self.deduplicate(&it.operation.request, |model| model.trigger_with(it))
+            Command::Trigger(Trigger { operation, overrides: Some(overrides) }) => {
+                self.deduplicate(&operation.request, |model| model.trigger_with(operation, overrides))
             }
             Command::SetTarget(it) => self.set_target(it),
-            Command::Emit(_) | Command::RetrySteps(_) | Command::TrackerOnlineWith(_) => {
-                unreachable!("the model has no workflows or labels")
-            }
             Command::ChangeGate(_) | Command::SetCalendar(_) => {
                 unreachable!("the model has no gates or calendars")
-            }
-            Command::Checkpoint(_) | Command::Signal(_) | Command::RetryFromStart(_) => {
-                unreachable!("the model has no checkpoints")
             }
             Command::TrackerStopping(_) => unreachable!("the model has no sticky keys or broadcasts"),
             Command::Overtake(_) => unreachable!("the model has no bursts"),
             Command::CancelWaiting(it) => Reply::Swept(self.cancel_waiting(it)),
             Command::CancelJobs(it) => self.deduplicate(&it.request, |model| model.cancel_jobs(&it.jobs)),
-            Command::FromOutbox(it) => self.submit_rows(it),
             Command::ConfirmOutbox(it) => self.confirm_rows(it),
-            Command::InBulk(part) => self.command(&part.inner),
             Command::SetJobAlarms(_) => unreachable!("the model has no alarms about jobs"),
         }
     }

@@ -71,7 +71,7 @@ impl Cluster {
 
     /// Applies the plan on all replicas. Returns whether the plan was used.
     fn apply_plan(&mut self, plan: Purge) -> bool {
-        let purge = LogEntry { at: self.leader.now, commands: vec![Command::Purge(plan)] };
+        let purge = LogEntry::new(self.leader.now, [Command::Purge(plan)]);
         let effects = self.leader.apply(purge.clone()).effects;
         assert_eq!(self.verifier.apply(purge.clone()).effects, effects);
         assert_eq!(self.verifier.machine.digest(), self.leader.machine.digest());
@@ -310,7 +310,7 @@ fn trusting_and_verifying_replicas_purge_the_same_rows() {
             some_steps(&mut workload, 5);
             let count = usize::from(plan.is_some());
             let commands = vec![plan.map_or(Command::Expire, Command::Purge)];
-            let effects = workload.apply(&LogEntry { at: Timestamp::from_millis(1), commands });
+            let effects = workload.apply(&LogEntry::new(Timestamp::from_millis(1), commands));
             *(if effects.contains(&Effect::PurgeHintUnusable) { &mut discarded } else { &mut used }) += count;
             if round % 4 == 3 {
                 workload.cluster.leader.check();

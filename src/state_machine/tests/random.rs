@@ -316,7 +316,8 @@ impl Simulation {
         if self.level > previous_level {
             commands.insert(0, Command::RaiseLevel(RaiseLevel { to: self.level }));
         }
-        let entry = LogEntry { at: Timestamp::from_millis(self.at), commands };
+        let entry =
+            LogEntry::new(Timestamp::from_millis(self.at), commands.into_iter().map(|it| self.envelope(it)));
         let index = self.memory.machine.applied_index() + 1 + self.rng.below(2);
         let applied = self.memory.apply_at(index, entry.clone());
         let replies: Vec<Reply> = applied.replies.iter().map(job_sets::without_explanations).collect();
@@ -447,7 +448,7 @@ impl Simulation {
             let commands = entry
                 .commands
                 .iter()
-                .filter(|command| !matches!(command, Command::RaiseLevel(_) | Command::Purge(_)));
+                .filter(|it| !matches!(it.command, Command::RaiseLevel(_) | Command::Purge(_)));
             first.apply_at(*index, LogEntry { at: entry.at, commands: commands.cloned().collect() });
         }
         assert_eq!(self.memory.rows(), first.rows());

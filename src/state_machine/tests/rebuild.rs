@@ -34,7 +34,7 @@ fn reopening_rebuilds_the_waiting_and_ready_indexes() {
 fn reopening_links_a_waiting_child_to_its_parent() {
     let mut it = Fixture::new().checked_at_the_end();
     let mut entry = it.parse("at 1 submit t1 trade");
-    let Command::Submit(submit) = &mut entry.commands[0] else { panic!("the line submits a job") };
+    let Command::Submit(submit) = &mut entry.commands[0].command else { panic!("the line submits a job") };
     let step = Step { delay: Some(Millis::from_secs(60)), ..Step::new("later".parse().unwrap()) };
     let workflow = Workflow { steps: vec![step], ..Workflow::default() };
     Arc::make_mut(&mut submit.jobs[0]).extension.workflow = Some(Arc::new(workflow));

@@ -14,7 +14,7 @@ use raftsman_domain::{
 use crate::fixture::Fixture;
 use crate::schema::command::{
     Complete, Completion, DeleteGroup, Dispatch, Drain, OfflineReason, RequestKey, Submit, TrackerOffline,
-    TrackerOnline, TrackerOnlineWith, TriggerWith,
+    TrackerOnline, Trigger,
 };
 use crate::schema::level::{PLANS, URL_JOBS, V0_1_3};
 use crate::schema::reply::{Push, SubmitReply};
@@ -43,11 +43,12 @@ impl Fixture {
             kinds,
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         };
         let reply = self.run(if labels.is_empty() {
             Command::TrackerOnline(online)
         } else {
-            Command::TrackerOnlineWith(TrackerOnlineWith { online, labels })
+            Command::TrackerOnline(TrackerOnline { labels: Some(labels), ..online })
         });
         assert!(matches!(reply, Reply::Online(_)), "{reply:?}");
     }
@@ -60,15 +61,18 @@ impl Fixture {
     /// Returns the run of the first job.
     fn submit_batch(&mut self, specs: impl IntoIterator<Item = JobSpec>) -> RunId {
         let jobs = specs.into_iter().map(Arc::new).collect();
-        let reply =
-            self.run(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
+        let reply = self.run(Command::Submit(Submit::new(RequestKey::None, jobs)));
         let Reply::Submitted(results) = &reply else { panic!("{reply:?}") };
         let [SubmitReply::Accepted(job), ..] = results[..] else { panic!("{reply:?}") };
         RunId { job, number: 0 }
     }
 
     fn dispatch_to(&mut self, name: &str, runs_max: u32) -> Vec<Push> {
-        let reply = self.run(Command::Dispatch(Dispatch { session: self.names.sessions[name], runs_max }));
+        let reply = self.run(Command::Dispatch(Dispatch {
+            session: self.names.sessions[name],
+            runs_max,
+            only: None,
+        }));
         let Reply::Dispatched(dispatched) = reply else { panic!("{reply:?}") };
         dispatched.pushes
     }
@@ -258,7 +262,7 @@ fn worker_of_a_run_follows_the_request_of_an_update_or_a_trigger() {
         for spec in [on_demand, later] {
             let operation = operation(it.submit_batch([spec]).job);
             let overrides = Arc::new(RunOverrides { payload: Some(given.into()), ..RunOverrides::default() });
-            it.run(Command::TriggerWith(TriggerWith { operation, overrides }));
+            it.run(Command::Trigger(Trigger { operation, overrides: Some(overrides) }));
             assert_eq!((it.work("old").len(), it.work("new").len()), (to_old, 1 - to_old));
         }
     }
@@ -336,6 +340,7 @@ fn broadcast_includes_a_crashed_tasktracker_with_a_fixed_identity_until_it_is_dr
             kinds: Vec::new(),
             held_executions: Vec::new(),
             extension: crate::schema::extension::OnlineExtension { traits, ..Default::default() },
+            labels: None,
         }));
     }
     it.stop_tracker("crashed");

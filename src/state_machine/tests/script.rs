@@ -21,11 +21,11 @@ use crate::fixture::{Fixture, Names};
 use crate::schema::alarm::{AlarmReading, AlarmTransition};
 use crate::schema::audit::{Note, NoteKind};
 use crate::schema::command::{
-    AckFeedback, AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, Audited, BizLog, Cancel, ClientOpen,
-    Complete, Completion, Deduplicated, DeleteGroup, Dismiss, Dispatch, Drain, ExecutionLines, FeedbackDrop,
+    AckFeedback, AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, BizLog, Cancel, ClientOpen,
+    Complete, Completion, DeleteGroup, Dismiss, Dispatch, Drain, ExecutionLines, FeedbackDrop,
     FeedbackFailed, FeedbackFailure, FeedbackRetry, FeedbackSelector, Fingerprint, GroupSample, JobOperation,
     JobPlan, JobRef, JobTrackerSample, OfflineReason, PauseQueue, Plan, RaiseLevel, Reclaim, ReclaimReason,
-    RequestKey, ResumeQueue, Retry, RetryTarget, Return, RunRef, SetAlarms, SetLimits, SetSlots,
+    RequestKey, ResumeQueue, Retry, RetryFrom, RetryTarget, Return, RunRef, SetAlarms, SetLimits, SetSlots,
     SilenceAlarm, SkippedRange, Stats, Submit, Terminate, TrackerOffline, TrackerOnline, TrackerSample,
     Undrain, Update,
 };
@@ -33,7 +33,7 @@ use crate::schema::extension::OnlineExtension;
 use crate::schema::limits::Limits;
 use crate::schema::stats::{Histogram, JobTrackerStats, ProcessStats, TrackerStats};
 use crate::schema::token::{NewToken, SetToken};
-use crate::{Applied, Command, LogEntry};
+use crate::{Applied, Command, Envelope, LogEntry};
 
 impl Fixture {
     /// Applies a script line.
@@ -49,7 +49,7 @@ impl Fixture {
             None => (self.now, line),
         };
         let limits = self.limits();
-        let command = |text| CommandParser::new(text, &self.names).command(limits);
+        let command = |text| CommandParser::new(text, &self.names).envelope(limits);
         LogEntry { at, commands: commands.split(" + ").map(command).collect() }
     }
 
@@ -57,7 +57,7 @@ impl Fixture {
     fn limits(&self) -> Limits {
         if self.log.is_empty() {
             let mut created = Fixture::at_level(self.first_level);
-            created.entry(Vec::new());
+            created.entry(Vec::<Command>::new());
             return created.limits();
         }
         self.machine.tables().meta().limits
@@ -146,51 +146,48 @@ impl<'a> CommandParser<'a> {
         )
     }
 
-    /// Parses the command with its wrappers: `once=abc` deduplicates a command that has no request key, and
+    /// Parses the command with its envelope: `once=abc` deduplicates a command that has no request key, and
     /// `by=ann` audits it.
-    fn command(&self, limits: Limits) -> Command {
-        let operation = self.unwrapped_command(limits);
-        let operation = match self.option("once") {
-            Some(id) => {
-                let id = RequestId::new(id).unwrap();
-                Command::Deduplicated(Deduplicated {
-                    id,
-                    fingerprint: self.fingerprint(),
-                    inner: Box::new(operation),
-                })
-            }
-            None => operation,
-        };
-        match self.option("by") {
-            Some(caller) => Command::Audited(Audited { actor: actor(caller), inner: Box::new(operation) }),
-            None => operation,
+    fn envelope(&self, limits: Limits) -> Envelope {
+        Envelope {
+            request_id: self.option("once").map(|id| (RequestId::new(id).unwrap(), self.fingerprint())),
+            actor: self.option("by").map(|caller| Box::new(actor(caller))),
+            ..self.command(limits).into()
         }
     }
 
-    fn unwrapped_command(&self, limits: Limits) -> Command {
+    fn command(&self, limits: Limits) -> Command {
         let request = self.request();
         match self.get(0) {
             "open" => Command::ClientOpen(ClientOpen { identity: Identity::new(self.get(1)).unwrap() }),
             "submit" => {
                 let rejected = self.option("refused").map(list).unwrap_or_default();
-                Command::Submit(Submit { request, jobs: self.jobs(), rejected })
+                Command::Submit(Submit { request, jobs: self.jobs(), rejected, outbox: None })
             }
-            "cancel" => Command::Cancel(Cancel { request, job: self.job(), reason: self.reason() }),
-            "terminate" => {
-                Command::Terminate(Terminate { request, run: parse(self.get(1)), reason: self.reason() })
-            }
+            "cancel" => Command::Cancel(Cancel {
+                request,
+                job: self.job(),
+                reason: self.reason(),
+                rejects_approval: false,
+            }),
+            "terminate" => Command::Terminate(Terminate {
+                request,
+                run: parse(self.get(1)),
+                reason: self.reason(),
+                cleanup: false,
+            }),
             "retry" => {
                 let target = match self.run_ref() {
                     RunRef::Id(run) if self.has("bulk") => RetryTarget::Unresolved(run),
                     RunRef::Id(run) => RetryTarget::Run(run),
                     RunRef::LastDead(job) => RetryTarget::LastDead(job),
                 };
-                Command::Retry(Retry { request, target, reason: self.reason() })
+                Command::Retry(Retry { request, target, reason: self.reason(), from: RetryFrom::Failure })
             }
             "dismiss" => Command::Dismiss(Dismiss { request, run: self.run_ref(), reason: self.reason() }),
-            "suspend" => Command::Suspend(self.on_job()),
+            "suspend" => Command::suspend(self.on_job()),
             "resume" if self.is_about_a_job() => Command::Resume(self.on_job()),
-            "trigger" => Command::Trigger(self.on_job()),
+            "trigger" => Command::trigger(self.on_job()),
             "delete" => Command::Delete(self.on_job()),
             "update" => Command::Update(self.update(request)),
             "pause" | "resume" | "drain" | "undrain" | "slots" => self.flow_control_command(),
@@ -199,6 +196,7 @@ impl<'a> CommandParser<'a> {
             "dispatch" => Command::Dispatch(Dispatch {
                 session: self.session(self.get(1)),
                 runs_max: parse(self.get(2)),
+                only: None,
             }),
             "return" => Command::Return(Return { executions: list(self.get(1)), started: self.has("began") }),
             "complete" => Command::Complete(self.complete()),
@@ -411,7 +409,12 @@ impl<'a> CommandParser<'a> {
         let identity = || Identity::new(self.get(1)).unwrap();
         let text = |i: usize| self.words.get(i).map(|word| (*word).to_owned()).unwrap_or_default();
         match self.get(0) {
-            "pause" => Command::PauseQueue(PauseQueue { node_group: group(1), by: text(2), reason: text(3) }),
+            "pause" => Command::PauseQueue(PauseQueue {
+                node_group: group(1),
+                by: text(2),
+                reason: text(3),
+                until: None,
+            }),
             "resume" => Command::ResumeQueue(ResumeQueue { node_group: group(1) }),
             "drain" => Command::Drain(Drain {
                 node_group: group(2),
@@ -448,6 +451,7 @@ impl<'a> CommandParser<'a> {
                 traits,
                 ..Default::default()
             },
+            labels: None,
         }
     }
 

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use raftsman_domain::JobSpec;
-use raftsman_state_machine::Command;
+use raftsman_state_machine::{Command, Envelope};
 
 use super::super::types::{Entry, Payload};
 
@@ -93,13 +93,13 @@ impl TailCache {
 /// Estimates the memory of an entry, which has both its encoded and its decoded form. A small job is ten times larger when decoded.
 pub(super) fn memory_bytes(entry: &Entry, encoded_bytes: usize) -> usize {
     let Payload::Normal(proposal) = &entry.payload else { return encoded_bytes };
-    let items = |command: &Command| match command.innermost() {
+    let items = |envelope: &Envelope| match &envelope.command {
         Command::Submit(submit) => submit.jobs.len() * (size_of::<JobSpec>() + JOB_ALLOCATIONS_BYTES),
         Command::Complete(complete) => size_of_val(complete.results.as_slice()),
         _ => 0,
     };
     encoded_bytes
-        + proposal.entry().commands.iter().map(|command| size_of::<Command>() + items(command)).sum::<usize>()
+        + proposal.entry().commands.iter().map(|it| size_of::<Envelope>() + items(it)).sum::<usize>()
 }
 
 #[cfg(test)]

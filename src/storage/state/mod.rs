@@ -38,7 +38,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use raftsman_fault_injection::failpoint::failpoint;
-use raftsman_state_machine::{BaseError, Command, StateMachine};
+use raftsman_state_machine::{BaseError, Command, Envelope, StateMachine};
 use tokio::sync::{Semaphore, broadcast};
 use tokio::time::Instant;
 
@@ -322,7 +322,7 @@ impl Shared {
 /// Returns the feature level to which an entry raises the cluster, if any.
 fn raised_level(entry: &Entry) -> Option<u32> {
     let Payload::Normal(proposal) = &entry.payload else { return None };
-    let to = |command: &Command| if let Command::RaiseLevel(raise) = command { Some(raise.to) } else { None };
+    let to = |it: &Envelope| if let Command::RaiseLevel(raise) = &it.command { Some(raise.to) } else { None };
     proposal.entry().commands.iter().filter_map(to).max()
 }
 

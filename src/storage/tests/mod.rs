@@ -103,17 +103,18 @@ fn commands(index: u64) -> LogEntry {
             request: RequestKey::None,
             job: key(random.u64(0..300)),
             reason: String::new(),
+            rejects_approval: false,
         }),
         5..10 => Command::Tick,
         _ => submit(vec![spec(random.u64(0..300), random_bytes(random, 600))]),
     };
     let raise = (index == 1).then_some(Command::RaiseLevel(RaiseLevel { to: NEWEST }));
-    let commands = raise.into_iter().chain((0..random.usize(1..5)).map(|_| command(&mut random))).collect();
-    LogEntry { at: Timestamp::from_millis(1_000_000 + index), commands }
+    let commands = raise.into_iter().chain((0..random.usize(1..5)).map(|_| command(&mut random)));
+    LogEntry::new(Timestamp::from_millis(1_000_000 + index), commands)
 }
 
 fn submit(jobs: Vec<Arc<JobSpec>>) -> Command {
-    Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() })
+    Command::Submit(Submit::new(RequestKey::None, jobs))
 }
 
 fn spec(task: u64, payload: Bytes) -> Arc<JobSpec> {

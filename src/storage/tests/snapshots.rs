@@ -63,8 +63,7 @@ fn snapshot_over_256_mib_transfers_and_survives_restart() {
         let mut payload = vec![0; MIB];
         random.fill(&mut payload);
         let commands = vec![submit(vec![spec(index, Bytes::from(payload))])];
-        let payload =
-            Payload::Normal(Proposal::new(LogEntry { at: Timestamp::from_millis(index), commands }));
+        let payload = Payload::Normal(Proposal::new(LogEntry::new(Timestamp::from_millis(index), commands)));
         Entry { log_id: log_id(1, index), payload }
     };
     runtime().block_on(async {

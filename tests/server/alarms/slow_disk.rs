@@ -77,7 +77,7 @@ async fn submit_until_blocked(tracker: JobTracker) {
     };
     for batch in 0..1000 {
         let jobs = (0..500).map(|number| job(batch * 500 + number)).collect();
-        let submit = Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() });
+        let submit = Command::Submit(Submit::new(RequestKey::None, jobs));
         if tracker.command(submit.admission_queue(), submit, wait::TIMEOUT).await.is_err() {
             return;
         }

@@ -62,8 +62,8 @@ async fn leader_purges_the_runs_above_the_limit() {
     let purge = async {
         loop {
             let applied = log.next().await.expect("the log is readable").expect("the stream continues");
-            for command in applied.entry.iter().flat_map(|entry| &entry.commands) {
-                if let Command::Purge(purge) = command {
+            for envelope in applied.entry.iter().flat_map(|entry| &entry.commands) {
+                if let Command::Purge(purge) = &envelope.command {
                     return purge.clone();
                 }
             }
@@ -90,7 +90,12 @@ async fn idle_node_frees_purged_history_and_keeps_its_log_until_the_disk_is_low(
         let job = pb::Job { payload: payload.clone().into(), ..job(&task) };
         jobs.submit(pb::SubmitRequest { jobs: vec![job], idempotency: None }).await.unwrap();
         let job = JobRef::Key(NodeGroup::new("trade").unwrap(), TaskId::new(task).unwrap());
-        let cancel = Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() });
+        let cancel = Command::Cancel(Cancel {
+            request: RequestKey::None,
+            job,
+            reason: String::new(),
+            rejects_approval: false,
+        });
         node.command(AdmissionQueue::Completion, cancel, wait::TIMEOUT).await.unwrap();
     }
     node.raft().trigger_snapshot().await.unwrap();
@@ -130,7 +135,7 @@ fn digests_after_purges(node: &JobTracker, entries: usize) -> impl Future<Output
         while digests.len() < entries {
             let applied = log.next().await.expect("the log is readable").expect("the stream continues");
             let mut commands = applied.entry.iter().flat_map(|entry| &entry.commands);
-            if commands.any(|command| matches!(command, Command::Purge(_))) {
+            if commands.any(|it| matches!(it.command, Command::Purge(_))) {
                 digests.push((
                     applied.log_id.index,
                     applied.outcome.expect("the entry was applied during the subscription").digest,

@@ -3,10 +3,9 @@
 use raftsman_state_machine::schema::checkpoint::{
     CheckpointOperation, CheckpointReply, Signal, WaitState, WriteCheckpoint,
 };
-use raftsman_state_machine::schema::command::Retry;
 use serde_json::{Value, json};
 
-use super::log_entry_json::{execution, job_ref, request, retry};
+use super::log_entry_json::{execution, job_ref, request};
 
 pub(super) fn checkpoint(command: &WriteCheckpoint) -> Value {
     let mut fields = operation(&command.name, &command.operation);
@@ -49,10 +48,4 @@ pub(super) fn signal(signal: &Signal) -> Value {
         "request": request(&signal.request), "job": job_ref(&signal.job), "number": signal.number,
         "name": signal.name, "payload": {"bytes": signal.payload.len()},
     }})
-}
-
-pub(super) fn retry_from_start(args: &Retry) -> Value {
-    let mut fields = retry(args);
-    fields["from_start"] = json!(true);
-    json!({"retry": fields})
 }

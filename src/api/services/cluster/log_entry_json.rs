@@ -11,17 +11,18 @@ use raftsman_domain::{
 };
 use raftsman_domain::{Backoff, DstRule, OnConflict, RepeatSchedule};
 use raftsman_protocol::{pb, timestamp};
-use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::alarm::AlarmTransition;
-use raftsman_state_machine::schema::command::RunClass;
 use raftsman_state_machine::schema::command::{
     AlarmChange, AlarmDelivery, AlarmState, Completion, ExecutionLines, FeedbackFailure, FeedbackSelector,
     JobOperation, JobPlan, JobRef, OfflineReason, ReclaimReason, RequestKey, Retry, RetryTarget, RunRef,
     SkippedRange, TrackerOnline,
 };
+use raftsman_state_machine::schema::command::{Precondition, RetryFrom, RunClass};
+use raftsman_state_machine::schema::guard::Guard;
 use raftsman_state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
 use raftsman_state_machine::schema::pause::ClusterPause;
 use raftsman_state_machine::schema::token::SetToken;
+use raftsman_state_machine::{Command, Envelope};
 use raftsman_storage::AppliedEntry;
 use serde_json::{Map, Value, json};
 
@@ -34,7 +35,7 @@ pub(crate) fn record(applied: &AppliedEntry) -> pb::ExportLogResponse {
     let replies = applied.outcome.as_ref().map_or(&[][..], |outcome| &outcome.replies);
     let mut replies = replies.iter();
     let commands = applied.entry.iter().flat_map(|entry| &entry.commands).map(|args| pb::AppliedCommand {
-        command_json: command(args).to_string(),
+        command_json: envelope(args).to_string(),
         reply_json: replies.next().map(|returned| reply(returned).to_string()).unwrap_or_default(),
     });
     pb::ExportLogResponse {
@@ -51,35 +52,58 @@ pub(crate) fn digest(value: u64) -> String {
     format!("{value:016x}")
 }
 
+/// Exports the fields of an envelope as further fields of its command, except that a request id surrounds the command.
+fn envelope(envelope: &Envelope) -> Value {
+    let Envelope { actor: caller, request_id, guard, bulk_request, precondition, command: inner } = envelope;
+    let mut exported = command(inner);
+    if let Some((id, _)) = request_id {
+        exported = json!({"once": {"request": {"id": text(id)}, "act": exported}});
+    }
+    let fields = [
+        precondition.as_deref().map(|precondition| match precondition {
+            Precondition::PlannedRun(run) => ("planned_run", json!(text(run))),
+            Precondition::TaskHolder(_, _, holder) => ("task_holder", json!(holder.job().map(text))),
+        }),
+        bulk_request.as_ref().map(|id| ("bulk_request", json!(text(id)))),
+        guard.as_deref().map(|Guard { scope, script_kinds }| {
+            (
+                "guard",
+                json!({"node_groups": scope.groups, "kinds": scope.kinds, "script_kinds": script_kinds}),
+            )
+        }),
+        caller.as_deref().map(|caller| ("actor", actor(caller))),
+    ];
+    if let Some(body) = exported.as_object_mut().and_then(|it| it.values_mut().next()?.as_object_mut()) {
+        body.extend(fields.into_iter().flatten().map(|(name, value)| (name.to_owned(), value)));
+    }
+    exported
+}
+
 fn command(command: &Command) -> Value {
     match command {
         Command::ClientOpen(open) => json!({"client_open": {"identity": open.identity.to_string()}}),
         Command::Submit(submit) => {
             let jobs: Vec<Value> = submit.jobs.iter().map(|spec| job(spec)).collect();
-            json!({"submit": {
-                "request": request(&submit.request), "jobs": jobs, "refused": submit.rejected,
-            }})
+            let mut fields =
+                json!({"request": request(&submit.request), "jobs": jobs, "refused": submit.rejected});
+            if let Some(it) = &submit.outbox {
+                fields["outbox"] =
+                    json!({"name": text(&it.outbox), "rows": Vec::from_iter(it.rows.iter().map(text))});
+            }
+            json!({"submit": fields})
         }
-        Command::Cancel(it) | Command::Reject(it) => {
-            let name = if matches!(command, Command::Reject(_)) { "reject" } else { "cancel" };
+        Command::Cancel(it) => {
+            let name = if it.rejects_approval { "reject" } else { "cancel" };
             json!({name: {"request": request(&it.request), "job": job_ref(&it.job), "reason": it.reason}})
         }
-        Command::Terminate(args) => {
-            json!({"terminate": {
-                "request": request(&args.request), "run": text(args.run), "reason": args.reason,
-            }})
-        }
-        Command::StopWorkflow(args) => {
-            json!({"stop_workflow": {
-                "request": request(&args.request), "run": text(args.run), "reason": args.reason,
-            }})
+        Command::Terminate(it) => {
+            let name = if it.cleanup { "stop_workflow" } else { "terminate" };
+            json!({name: {"request": request(&it.request), "run": text(it.run), "reason": it.reason}})
         }
         Command::Retry(args) => json!({"retry": retry(args)}),
-        Command::RetrySteps(args) => log_workflow_json::retry_steps(args),
         Command::Emit(emit) => log_workflow_json::emit(emit),
         Command::Checkpoint(args) => log_checkpoint_json::checkpoint(args),
         Command::Signal(args) => log_checkpoint_json::signal(args),
-        Command::RetryFromStart(args) => log_checkpoint_json::retry_from_start(args),
         Command::ChangeGate(change) => log_gate_json::change_gate(change),
         Command::SetCalendar(set) => log_gate_json::set_calendar(set),
         Command::Dismiss(args) => {
@@ -91,12 +115,20 @@ fn command(command: &Command) -> Value {
                 "request": request(&args.request), "run": run, "last_dead_of": job, "reason": args.reason,
             }})
         }
-        Command::Suspend(operation) => json!({"suspend": on_job(operation)}),
+        Command::Suspend(it) => {
+            let mut fields = on_job(&it.operation);
+            if it.has_details() {
+                (fields["by"], fields["until"]) = (json!(it.by), json!(it.until.map(text)));
+            }
+            json!({"suspend": fields})
+        }
         Command::Resume(operation) => json!({"resume": on_job(operation)}),
-        Command::Trigger(operation) => json!({"trigger": on_job(operation)}),
+        Command::Trigger(it) => match &it.overrides {
+            Some(overrides) => log_job_set_json::trigger_with(&it.operation, overrides),
+            None => json!({"trigger": on_job(&it.operation)}),
+        },
         Command::Delete(operation) => json!({"delete": on_job(operation)}),
         Command::TrackerOnline(online) => json!({"tracker_online": tracker_online(online)}),
-        Command::TrackerOnlineWith(online) => log_workflow_json::tracker_online_with(online),
         Command::TrackerStopping(args) => {
             json!({"tracker_stopping": {"session": text(args.session), "stopping": args.stopping}})
         }
@@ -105,14 +137,13 @@ fn command(command: &Command) -> Value {
             json!({"tracker_offline": {"session": text(offline.session), "reason": reason}})
         }
         Command::Dispatch(args) => {
-            json!({"dispatch": {"session": text(args.session), "want": args.runs_max}})
-        }
-        Command::DispatchOnly(args) => {
-            let only = match args.class {
-                RunClass::Ordinary => "ordinary",
-                RunClass::SuspectedPoison => "suspect",
-            };
-            json!({"dispatch": {"session": text(args.dispatch.session), "want": args.dispatch.runs_max, "only": only}})
+            let mut fields = json!({"session": text(args.session), "want": args.runs_max});
+            match args.only {
+                Some(RunClass::Ordinary) => fields["only"] = json!("ordinary"),
+                Some(RunClass::SuspectedPoison) => fields["only"] = json!("suspect"),
+                None => {}
+            }
+            json!({"dispatch": fields})
         }
         Command::Return(returned) => json!({"return": {
             "executions": executions(&returned.executions), "began": returned.started,
@@ -168,17 +199,12 @@ fn command(command: &Command) -> Value {
         Command::CancelWaiting(args) => json!({"cancel_waiting": {
             "node_group": text(&args.node_group), "runs": runs(&args.runs), "reason": args.reason,
         }}),
-        Command::PauseQueue(pause) => json!({"pause_queue": {
-            "node_group": text(&pause.node_group), "by": pause.by, "reason": pause.reason,
-        }}),
-        Command::PauseQueueUntil(it) => json!({"pause_queue": {
-            "node_group": text(&it.pause.node_group), "by": it.pause.by, "reason": it.pause.reason,
-            "until": text(it.until),
-        }}),
-        Command::SuspendWith(it) => {
-            let mut fields = on_job(&it.operation);
-            (fields["by"], fields["until"]) = (json!(it.by), json!(it.until.map(text)));
-            json!({"suspend": fields})
+        Command::PauseQueue(it) => {
+            let mut fields = json!({"node_group": text(&it.node_group), "by": it.by, "reason": it.reason});
+            if let Some(until) = it.until {
+                fields["until"] = json!(text(until));
+            }
+            json!({"pause_queue": fields})
         }
         Command::PauseCluster(it) => json!({"pause_cluster": {
             "scope": pause_scope(it.scope), "by": it.by, "reason": it.reason, "until": it.until.map(text),
@@ -241,46 +267,19 @@ fn command(command: &Command) -> Value {
         Command::ApplyJobs(apply) => log_job_set_json::apply_jobs(apply),
         Command::ChangeScheduleSet(change) => log_job_set_json::change_schedule_set(change),
         Command::PruneJobs(prune) => log_job_set_json::prune_jobs(prune),
-        Command::TriggerWith(trigger) => log_job_set_json::trigger_with(trigger),
         Command::SetTarget(set) => log_job_set_json::set_target(set),
         Command::SetJobAlarms(set) => log_job_set_json::set_job_alarms(set),
         Command::RaiseLevel(raise) => json!({"raise_level": {"to": raise.to}}),
-        Command::Deduplicated(once) => json!({"once": {
-            "request": {"id": text(&once.id)}, "act": self::command(&once.inner),
-        }}),
         Command::Note(note) => json!({"note": {
             "what": note.kind.action_name(), "node": note.node, "detail": note.detail,
         }}),
-        Command::Guarded(guarded) => {
-            let (scope, script_kinds) = (&guarded.guard.scope, &guarded.guard.script_kinds);
-            let guard =
-                json!({"node_groups": scope.groups, "kinds": scope.kinds, "script_kinds": script_kinds});
-            wrapped(&guarded.inner, "guard", guard)
-        }
-        Command::Conditional(it) => wrapped(&it.inner, "planned_run", json!(text(it.planned_run))),
-        Command::IfHolder(it) => wrapped(&it.inner, "task_holder", json!(it.holder.job().map(text))),
-        Command::FromOutbox(it) => {
-            let rows = Vec::from_iter(it.rows.iter().map(text));
-            wrapped(&it.inner, "outbox", json!({"name": text(&it.outbox), "rows": rows}))
-        }
         Command::ConfirmOutbox(it) => {
             json!({"confirm_outbox": {"rows": Vec::from_iter(it.rows.iter().map(text))}})
         }
-        Command::InBulk(part) => wrapped(&part.inner, "bulk_request", json!(text(&part.request))),
-        Command::Audited(by) => wrapped(&by.inner, "actor", actor(&by.actor)),
     }
 }
 
-/// Exports a wrapper as one more field of the command that it wraps.
-fn wrapped(inner: &Command, name: &str, value: Value) -> Value {
-    let mut operation = command(inner);
-    let fields =
-        operation.as_object_mut().and_then(|operation| operation.values_mut().next()?.as_object_mut());
-    fields.map(|fields| fields.insert(name.into(), value));
-    operation
-}
-
-pub(super) fn retry(args: &Retry) -> Value {
+fn retry(args: &Retry) -> Value {
     let (run, job) = match &args.target {
         RetryTarget::Run(run) | RetryTarget::Unresolved(run) => (json!(text(run)), Value::Null),
         RetryTarget::LastDead(job) => (Value::Null, job_ref(job)),
@@ -291,10 +290,17 @@ pub(super) fn retry(args: &Retry) -> Value {
     if let RetryTarget::Unresolved(_) = args.target {
         fields["only_unresolved"] = true.into();
     }
+    match &args.from {
+        RetryFrom::Failure => {}
+        RetryFrom::Steps(steps) => {
+            (fields["rerun_steps"], fields["skip_steps"]) = (json!(steps.rerun), json!(steps.skip))
+        }
+        RetryFrom::Start => fields["from_start"] = true.into(),
+    }
     fields
 }
 
-pub(super) fn tracker_online(online: &TrackerOnline) -> Value {
+fn tracker_online(online: &TrackerOnline) -> Value {
     let mut json = json!({
         "node_group": text(&online.node_group), "identity": text(&online.identity),
         "start": online.incarnation.to_string(), "capacity": online.capacity,
@@ -311,6 +317,9 @@ pub(super) fn tracker_online(online: &TrackerOnline) -> Value {
         if !kinds.is_empty() {
             json[name] = kinds.iter().map(Kind::to_string).collect();
         }
+    }
+    if let Some(labels) = &online.labels {
+        json["labels"] = json!(labels);
     }
     json
 }

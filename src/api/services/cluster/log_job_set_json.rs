@@ -2,8 +2,8 @@
 //!
 //! The export never contains the values of secret params, or the URL, secret or recipients of a target.
 
-use raftsman_domain::{Millis, NotifyPolicy};
-use raftsman_state_machine::schema::command::{AlarmChange, TriggerWith};
+use raftsman_domain::{Millis, NotifyPolicy, RunOverrides};
+use raftsman_state_machine::schema::command::{AlarmChange, JobOperation};
 use raftsman_state_machine::schema::job_alarm::{AlarmJob, SetJobAlarms};
 use raftsman_state_machine::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, DefinitionExtension, JobDefinition, PruneJobs,
@@ -97,10 +97,9 @@ pub(super) fn change_schedule_set(command: &ChangeScheduleSet) -> Value {
     json!({"change_schedule_set": {"set": command.set, "change": change, "jobs": jobs}})
 }
 
-pub(super) fn trigger_with(trigger: &TriggerWith) -> Value {
-    let overrides = &trigger.overrides;
+pub(super) fn trigger_with(operation: &JobOperation, overrides: &RunOverrides) -> Value {
     let payload = overrides.payload.as_ref().map(|payload| json!({"bytes": payload.len()}));
-    let mut fields = on_job(&trigger.operation);
+    let mut fields = on_job(operation);
     fields["overrides"] =
         json!({"payload": payload, "content_type": overrides.content_type, "params": overrides.params});
     json!({"trigger_with": fields})

@@ -6,11 +6,10 @@ use raftsman_domain::workflow::{Comparison, Condition, Operand};
 use raftsman_domain::{
     Children, FanOut, Item, Millis, OnFailure, Parent, Route, SpawnTarget, Step, When, Workflow,
 };
-use raftsman_state_machine::schema::command::TrackerOnlineWith;
-use raftsman_state_machine::schema::workflow::{Emit, RetrySteps};
+use raftsman_state_machine::schema::workflow::Emit;
 use serde_json::{Value, json};
 
-use super::log_entry_json::{backoff, execution, retry, text, tracker_online};
+use super::log_entry_json::{backoff, execution, text};
 use super::log_gate_json::job_gate;
 
 pub(super) fn emit(emit: &Emit) -> Value {
@@ -20,19 +19,6 @@ pub(super) fn emit(emit: &Emit) -> Value {
         "execution": execution(emit.execution), "first": emit.first, "items": items,
         "workflow": emit.steps.as_deref().map(workflow),
     }})
-}
-
-pub(super) fn retry_steps(args: &RetrySteps) -> Value {
-    let mut fields = retry(&args.retry);
-    fields["rerun_steps"] = json!(args.steps.rerun);
-    fields["skip_steps"] = json!(args.steps.skip);
-    json!({"retry": fields})
-}
-
-pub(super) fn tracker_online_with(args: &TrackerOnlineWith) -> Value {
-    let mut fields = tracker_online(&args.online);
-    fields["labels"] = json!(args.labels);
-    json!({"tracker_online": fields})
 }
 
 pub(super) fn parent(parent: &Parent) -> Value {

@@ -14,7 +14,7 @@ use raftsman_state_machine::schema::command::SetLimits;
 use raftsman_state_machine::schema::limits::Limits;
 use raftsman_state_machine::schema::row::LoggedOperation;
 use raftsman_state_machine::{
-    BaseError, Command, JobState, LogEvent, Order, Reply, RunView, StateMachine, Tables,
+    BaseError, Command, Envelope, JobState, LogEvent, Order, Reply, RunView, StateMachine, Tables,
 };
 use tonic::Status;
 
@@ -57,7 +57,7 @@ impl Cluster {
     }
 
     /// Applies one entry, which takes a millisecond.
-    pub(super) fn apply(&self, commands: Vec<Command>) -> Vec<Reply> {
+    pub(super) fn apply(&self, commands: Vec<impl Into<Envelope>>) -> Vec<Reply> {
         let mut fixture = self.fixture.lock();
         let replies = fixture.entry(commands);
         fixture.now = fixture.now + Millis::new(1);
@@ -165,7 +165,7 @@ impl Backend for Cluster {
         Box::pin(ready(Ok(())))
     }
 
-    fn commit(&self, command: Command) -> BoxFuture<'_, Result<Committed, Status>> {
+    fn commit(&self, command: Envelope) -> BoxFuture<'_, Result<Committed, Status>> {
         let disturbance = self.disturbance.lock().take();
         Box::pin(async move {
             if let Some(Disturbance::Rival(request)) = &disturbance {

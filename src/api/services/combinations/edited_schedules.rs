@@ -88,7 +88,7 @@ fn successes(
         Moment::Ready => case.start(0),
         Moment::Executing | Moment::Failing => case.start(1),
         Moment::Suspended => {
-            case.cluster.apply(vec![Command::Suspend(operation(job))]);
+            case.cluster.apply(vec![Command::suspend(operation(job))]);
             Vec::new()
         }
     };
@@ -133,6 +133,7 @@ impl Case {
             kinds: Vec::new(),
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         };
         let Reply::Online(session) = cluster.apply(vec![Command::TrackerOnline(online)])[0] else {
             unreachable!()
@@ -178,7 +179,7 @@ impl Case {
                 .collect::<Result<Vec<_>, _>>()
         });
         let jobs = unplanned.iter().flatten().filter_map(|job| plan(job, self.cluster.now())).collect();
-        let dispatch = Command::Dispatch(Dispatch { session: self.session, runs_max });
+        let dispatch = Command::Dispatch(Dispatch { session: self.session, runs_max, only: None });
         match self.cluster.apply(vec![Command::Plan(Plan { jobs }), Command::Tick, dispatch]).pop() {
             Some(Reply::Dispatched(dispatched)) => dispatched.pushes,
             reply => panic!("{reply:?}"),

@@ -56,8 +56,8 @@ fn stored_work_with_a_mistake_is_accepted_until_it_changes() {
     };
     let scenario = deployed();
     let spec = raftsman_protocol::parse_job(job(0), scenario.cluster.now()).unwrap();
-    let submit = Submit { request: RequestKey::None, jobs: vec![spec.into()], rejected: Vec::new() };
-    block_on(scenario.cluster.commit(Command::Submit(submit))).unwrap();
+    let submit = Submit::new(RequestKey::None, vec![spec.into()]);
+    block_on(scenario.cluster.commit(Command::Submit(submit).into())).unwrap();
     for request in [Request::apply, Request::replace] {
         assert_eq!(send(&scenario, &request(job(0))).error, "");
         assert!(!send(&scenario, &request(job(1))).is_accepted);

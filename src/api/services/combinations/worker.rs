@@ -79,8 +79,9 @@ impl Worker {
             if cluster.query(|tables| Ok(tables.indexes().group(&name).ready)) == 0 {
                 continue;
             }
-            let reply =
-                cluster.apply(vec![Command::Dispatch(Dispatch { session, runs_max: SLOTS })]).remove(0);
+            let reply = cluster
+                .apply(vec![Command::Dispatch(Dispatch { session, runs_max: SLOTS, only: None })])
+                .remove(0);
             let Reply::Dispatched(dispatched) = reply else { panic!("{reply:?}") };
             for push in dispatched.pushes {
                 let mut entry = self.entry(&push, node_group);
@@ -193,6 +194,7 @@ fn connect(cluster: &Cluster) -> Vec<SessionId> {
             kinds: Vec::new(),
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         })
     });
     let session = |reply| if let Reply::Online(session) = reply { session } else { panic!("{reply:?}") };

@@ -11,12 +11,11 @@ use raftsman_domain::{FieldError, JobId, RunId, RunOverrides, Schedule, Timestam
 use raftsman_jobtracker::{CallerContext, Committed};
 use raftsman_protocol::{parse_id, pb, timestamp};
 use raftsman_state_machine::schema::command::{
-    Cancel, Dismiss, JobOperation, JobRef, Retry, RetryTarget, RunRef, Terminate, TriggerWith,
+    Cancel, Dismiss, JobOperation, JobRef, Retry, RetryFrom, RetryTarget, RunRef, Suspend, Terminate, Trigger,
 };
-use raftsman_state_machine::schema::pause::SuspendWith;
 use raftsman_state_machine::schema::reply::{CancelReply, OperationReply, Rejection};
 use raftsman_state_machine::schema::row::Recurrence;
-use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
+use raftsman_state_machine::schema::workflow::StepChoices;
 use raftsman_state_machine::{BaseError, Command, Reply, Rows, RunState, RunView, StateMachine};
 use tonic::Status;
 
@@ -45,7 +44,11 @@ pub(crate) async fn cancel(
         None => (None, None),
     };
     let job = parse_job_ref(id, task)?;
-    let done = propose_command(tracker, Command::Cancel(Cancel { request: key, job, reason })).await?;
+    let done = propose_command(
+        tracker,
+        Command::Cancel(Cancel { request: key, job, reason, rejects_approval: false }),
+    )
+    .await?;
     let Reply::Cancelled(reply) = &done.reply else { return Err(reply_error(&done)) };
     let (outcome, job, final_state) = match reply {
         CancelReply::Cancelled(job) => (pb::CancelOutcome::Cancelled, Some(job), None),
@@ -71,9 +74,7 @@ pub(crate) async fn terminate(
     let run: RunId = parse_id("run_id", &request.run_id).map_err(|e| invalid_argument(vec![e]))?;
     let reason = parse_reason(&request.reason)?;
     let key = request_key(request.idempotency.take(), "terminate", &request)?;
-    let arguments = Terminate { request: key, run, reason };
-    let command =
-        if request.cleanup { Command::StopWorkflow(arguments) } else { Command::Terminate(arguments) };
+    let command = Command::Terminate(Terminate { request: key, run, reason, cleanup: request.cleanup });
     let done = propose_command(tracker, command).await?;
     let (outcome, execution) = match &done.reply {
         Reply::Terminating(execution) => {
@@ -126,13 +127,8 @@ pub(crate) async fn retry(
     } else {
         (retry.target, choice) = workflow_retry::resolve_target(tracker, retry.target, names_steps).await?;
     }
-    let command = if names_steps {
-        Command::RetrySteps(RetrySteps { retry, steps })
-    } else if from_start {
-        Command::RetryFromStart(retry)
-    } else {
-        Command::Retry(retry)
-    };
+    retry.from = if from_start { RetryFrom::Start } else { steps.into() };
+    let command = Command::Retry(retry);
     let done = precondition.propose(planning, command).await?;
     let (outcome, committed) = (retry_outcome(&done)?.into(), commit_info(&done));
     let Reply::Retried(run) = done.reply else {
@@ -160,7 +156,7 @@ pub(crate) fn retry_command(mut request: pb::RetryRequest) -> Result<Retry, Stat
     let target = parse_retry_target(&request)?;
     let reason = parse_reason(&request.reason)?;
     let key = request_key(request.idempotency.take(), "retry", &request)?;
-    Ok(Retry { request: key, target, reason })
+    Ok(Retry { request: key, target, reason, from: RetryFrom::Failure })
 }
 
 pub(crate) fn retry_outcome(done: &Committed) -> Result<pb::RetryOutcome, Status> {
@@ -288,16 +284,11 @@ fn operation_result(done: &Committed) -> Result<&OperationReply, Status> {
     }
 }
 
-/// Below the feature level that can store it, the author's name is dropped.
 fn suspend_command(tracker: &dyn Backend, request: pb::SuspendRequest) -> Result<Command, Status> {
     let until = pauses::parse_end(tracker, request.end)?;
     let (by, _) = dispatch_controls::check_text_lengths(author(request.by.clone()), String::new())?;
     let operation = suspend_of(request)?;
-    Ok(if !by.is_empty() || until.is_some() {
-        Command::SuspendWith(Box::new(SuspendWith { operation, by, until }))
-    } else {
-        Command::Suspend(operation)
-    })
+    Ok(Command::Suspend(Suspend { operation, by, until }))
 }
 
 pub(crate) async fn suspend(
@@ -412,10 +403,7 @@ pub(super) async fn trigger_if(
         other => other,
     };
     let overrides = overrides.map(RunOverrides::try_from).transpose().map_err(invalid_argument)?;
-    let command = match overrides {
-        Some(overrides) => Command::TriggerWith(TriggerWith { operation, overrides: Arc::new(overrides) }),
-        None => Command::Trigger(operation),
-    };
+    let command = Command::Trigger(Trigger { operation, overrides: overrides.map(Arc::new) });
     let done = precondition.propose(planning, command).await?;
     let (outcome, run) = match operation_result(&done)? {
         OperationReply::Triggered(run) => (Outcome::Triggered, Some(run)),

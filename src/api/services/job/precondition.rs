@@ -6,9 +6,9 @@
 use raftsman_domain::{RunId, Warning};
 use raftsman_jobtracker::Committed;
 use raftsman_protocol::{Reason, RpcError, parse_id};
-use raftsman_state_machine::schema::command::Conditional;
+use raftsman_state_machine::schema::command;
 use raftsman_state_machine::schema::reply::OperationReply;
-use raftsman_state_machine::{Command, Reply};
+use raftsman_state_machine::{Command, Envelope, Reply};
 use tonic::Status;
 
 use crate::common::handler_support::{invalid_argument, propose_command};
@@ -54,11 +54,8 @@ impl Precondition {
                 _ => return Ok(trial),
             }
         }
-        let command = match self.planned_run {
-            Some(planned_run) => Command::Conditional(Conditional { planned_run, inner: Box::new(command) }),
-            None => command,
-        };
-        propose_command(planning, command).await
+        let precondition = self.planned_run.map(|run| Box::new(command::Precondition::PlannedRun(run)));
+        propose_command(planning, Envelope { precondition, ..command.into() }).await
     }
 }
 

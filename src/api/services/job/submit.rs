@@ -50,7 +50,7 @@ pub(crate) async fn submit(
     // A job that is invalid now may have been accepted in the first attempt of this request. Only the
     // state machine knows.
     let rejected = (0..).zip(&parsed).filter(|(_, parsed)| parsed.is_err()).map(|(index, _)| index).collect();
-    let submit = Submit { request: key, jobs, rejected };
+    let submit = Submit { request: key, jobs, rejected, outbox: None };
     let done = propose_command(tracker, Command::Submit(submit)).await?;
     let Reply::Submitted(replies) = &done.reply else { return Err(reply_error(&done)) };
     if replies.len() != parsed.len() {

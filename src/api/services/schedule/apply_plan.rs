@@ -339,8 +339,7 @@ impl Planner<'_> {
     fn denial(&self, definition: &JobDefinition, plan: &JobPlan) -> Option<String> {
         let spec = &definition.spec;
         if self.may_apply {
-            let submit =
-                Submit { request: RequestKey::None, jobs: vec![Arc::clone(spec)], rejected: Vec::new() };
+            let submit = Submit::new(RequestKey::None, vec![Arc::clone(spec)]);
             if let Some(rejection) = self.guard.check_request(&Command::Submit(submit)) {
                 return Some(rejection.to_string());
             }

@@ -1,7 +1,7 @@
 //! `ScheduleService.DeleteSchedule`: deletes a schedule, or cancels it while a run is executing.
 
 use raftsman_protocol::pb;
-use raftsman_state_machine::schema::command::task_holder::TaskHolder;
+use raftsman_state_machine::schema::command::TaskHolder;
 use raftsman_state_machine::schema::command::{Cancel, JobOperation, JobRef};
 use raftsman_state_machine::schema::reply::OperationReply;
 use raftsman_state_machine::{Command, Reply};
@@ -25,9 +25,12 @@ pub(crate) async fn delete_schedule(
             _ if stored.job.is_none() => Ok(None),
             TaskHolder::None | TaskHolder::Ended(_) => Ok(None),
             TaskHolder::Other(_) => Err(not_a_schedule(&task)),
-            TaskHolder::Schedule { job, is_executing: true } => {
-                Ok(Some(Command::Cancel(Cancel { request, job: JobRef::Id(job), reason })))
-            }
+            TaskHolder::Schedule { job, is_executing: true } => Ok(Some(Command::Cancel(Cancel {
+                request,
+                job: JobRef::Id(job),
+                reason,
+                rejects_approval: false,
+            }))),
             TaskHolder::Schedule { job, is_executing: false } => Ok(Some(Command::Delete(JobOperation {
                 request,
                 job: JobRef::Id(job),

@@ -71,10 +71,7 @@ impl InMemoryCluster {
     /// Advances the time, and lets retention do its work.
     pub fn wait(&mut self, duration: Millis) {
         self.now = self.now + duration;
-        self.append(LogEntry {
-            at: self.now,
-            commands: vec![Command::Tick, Command::Expire, Command::Expire],
-        });
+        self.append(LogEntry::new(self.now, [Command::Tick, Command::Expire, Command::Expire]));
     }
 
     /// Executes the runs of a node group that can start, until there is none.
@@ -87,6 +84,7 @@ impl InMemoryCluster {
             kinds: Vec::new(),
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         }));
         let Reply::Online(session) = reply else { panic!("{reply:?}") };
         let outcome = Outcome {
@@ -95,7 +93,8 @@ impl InMemoryCluster {
             error: String::new(),
             retry_after: None,
         };
-        while let Reply::Dispatched(started) = self.run(Command::Dispatch(Dispatch { session, runs_max: 64 }))
+        while let Reply::Dispatched(started) =
+            self.run(Command::Dispatch(Dispatch { session, runs_max: 64, only: None }))
             && !started.pushes.is_empty()
         {
             let results = started.pushes.iter().map(|push| Completion {
@@ -111,7 +110,7 @@ impl InMemoryCluster {
 
     pub fn submit(&mut self, job: pb::Job) {
         let jobs = vec![Arc::new(parse_job(job, self.now).expect(VALID))];
-        self.run(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
+        self.run(Command::Submit(Submit::new(RequestKey::None, jobs)));
     }
 
     pub fn cancel(&mut self, id: JobId) {
@@ -119,11 +118,12 @@ impl InMemoryCluster {
             request: RequestKey::None,
             job: JobRef::Id(id),
             reason: String::new(),
+            rejects_approval: false,
         }));
     }
 
     pub fn suspend(&mut self, id: JobId) {
-        self.run(Command::Suspend(JobOperation {
+        self.run(Command::suspend(JobOperation {
             request: RequestKey::None,
             job: JobRef::Id(id),
             expected_revision: 0,
@@ -132,7 +132,7 @@ impl InMemoryCluster {
     }
 
     pub fn trigger(&mut self, id: JobId) {
-        self.run(Command::Trigger(JobOperation {
+        self.run(Command::trigger(JobOperation {
             request: RequestKey::None,
             job: JobRef::Id(id),
             expected_revision: 0,
@@ -311,8 +311,8 @@ impl InMemoryCluster {
 
     fn run(&mut self, command: Command) -> Reply {
         assert!(command.level() <= self.level(), "the cluster's feature level is too low for {command:?}");
-        let commands = vec![decode_command(encode_command(&command)).expect(VALID)];
-        self.append(LogEntry { at: self.now, commands }).remove(0)
+        let commands = vec![decode_command(encode_command(&command.into())).expect(VALID)];
+        self.append(LogEntry::new(self.now, commands)).remove(0)
     }
 
     fn append(&mut self, entry: LogEntry) -> Vec<Reply> {

@@ -7,7 +7,7 @@ use raftsman_domain::{FieldError, JobPatch, JobSpec, Timestamp, WarningCode, Wor
 use raftsman_jobtracker::Committed;
 use raftsman_protocol::payload::is_same_json;
 use raftsman_protocol::{RpcError, pb};
-use raftsman_state_machine::schema::command::task_holder::TaskHolder;
+use raftsman_state_machine::schema::command::TaskHolder;
 use raftsman_state_machine::schema::command::{JobRef, RequestKey, Submit, Update};
 use raftsman_state_machine::{Command, Reply};
 use tonic::{Request, Status};
@@ -93,7 +93,7 @@ fn check_request(request: &pb::PutScheduleRequest, job: &pb::Job) -> Result<(), 
 }
 
 fn submit_of(spec: JobSpec, request: RequestKey) -> Command {
-    Command::Submit(Submit { request, jobs: vec![Arc::new(spec)], rejected: Vec::new() })
+    Command::Submit(Submit::new(request, vec![Arc::new(spec)]))
 }
 
 /// Ends the stored schedule, if it is active. Unlike a cancel, this lets its runs finish.
@@ -165,7 +165,7 @@ fn has_finished(
     }
     let (command, now) = (submit_of(compared, RequestKey::None), tracker.now());
     let trial = tracker
-        .read(|machine| machine.tables().plan(&command, now))
+        .read(|machine| machine.tables().plan(&command.into(), now))
         .map_err(|error| storage_error(&error))?;
     Ok(trial
         .plans

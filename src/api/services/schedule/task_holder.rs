@@ -8,11 +8,11 @@ use raftsman_domain::{FieldError, JobSet, NodeGroup, Scope, TaskId};
 use raftsman_jobtracker::{CallerContext, Committed};
 use raftsman_protocol::{Reason, RpcError};
 use raftsman_state_machine::query::schedule_set::Declared;
-use raftsman_state_machine::schema::command::RequestKey;
-use raftsman_state_machine::schema::command::task_holder::{IfHolder, TaskHolder};
+use raftsman_state_machine::schema::command::TaskHolder;
+use raftsman_state_machine::schema::command::{Precondition, RequestKey};
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::schema::row::JobRow;
-use raftsman_state_machine::{Command, Reply, Rows};
+use raftsman_state_machine::{Command, Envelope, Reply, Rows};
 use tonic::Status;
 
 use crate::common::backend::{Backend, read_snapshot};
@@ -54,10 +54,9 @@ pub(super) async fn decide_and_propose(
         if let Some(reply) = first_reply {
             return Ok((stored, Some(Committed::of(index, tracker.term(), reply))));
         }
-        let Some(inner) = decide(&stored)?.map(Box::new) else { return Ok((stored, None)) };
-        let command =
-            IfHolder { node_group: group.clone(), task_id: task.clone(), holder: stored.holder, inner };
-        let done = propose_command(tracker, Command::IfHolder(command)).await?;
+        let Some(command) = decide(&stored)? else { return Ok((stored, None)) };
+        let unchanged = Precondition::TaskHolder(group.clone(), task.clone(), stored.holder);
+        let done = propose_command(tracker, Envelope::from(command).with_precondition(unchanged)).await?;
         if !matches!(done.reply, Reply::Rejected(Rejection::Precondition(_))) {
             return Ok((stored, Some(done)));
         }

@@ -41,8 +41,13 @@ pub(super) async fn reject(
 ) -> Result<pb::RejectResponse, Status> {
     let reason = parse_reason(&request.reason)?;
     let key = request_key(request.idempotency.take(), "reject", &request)?;
-    let cancel = Cancel { request: key, job: parse_job_ref(Some(request.job_id), None)?, reason };
-    let done = propose_command(tracker, Command::Reject(cancel)).await?;
+    let cancel = Cancel {
+        request: key,
+        job: parse_job_ref(Some(request.job_id), None)?,
+        reason,
+        rejects_approval: false,
+    };
+    let done = propose_command(tracker, Command::Cancel(Cancel { rejects_approval: true, ..cancel })).await?;
     let rejection = match &done.reply {
         Reply::Cancelled(CancelReply::Cancelled(job) | CancelReply::CancelRequested(job)) => {
             return Ok(pb::RejectResponse { job_id: job.to_string(), committed: commit_info(&done) });

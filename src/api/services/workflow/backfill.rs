@@ -182,8 +182,7 @@ pub(crate) async fn backfill(
         spec.check().map_err(invalid_argument)?;
         jobs.push(Arc::new(spec));
     }
-    let done = propose_command(tracker, Command::Submit(Submit { request: key, jobs, rejected: Vec::new() }))
-        .await?;
+    let done = propose_command(tracker, Command::Submit(Submit::new(key, jobs))).await?;
     let Reply::Submitted(replies) = &done.reply else { return Err(reply_error(&done)) };
     let (job, exists) = match replies.as_slice() {
         [SubmitReply::Accepted(job)] => (job, false),

@@ -56,7 +56,7 @@ impl Harness {
     }
 
     fn submit(&mut self, spec: JobSpec) -> RunId {
-        let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
+        let submit = Submit::new(RequestKey::None, vec![Arc::new(spec)]);
         let Reply::Submitted(replies) = self.fixture.run(Command::Submit(submit)) else {
             panic!("the submit failed")
         };
@@ -66,7 +66,7 @@ impl Harness {
 
     fn suspend(&mut self, job: JobId, reason: &str) {
         let (job, reason) = (JobRef::Id(job), reason.to_owned());
-        self.fixture.run(Command::Suspend(JobOperation {
+        self.fixture.run(Command::suspend(JobOperation {
             request: RequestKey::None,
             job,
             expected_revision: 0,
@@ -88,12 +88,13 @@ impl Harness {
             held_executions: Vec::new(),
             extension: Default::default(),
             kinds,
+            labels: None,
         }));
     }
 
     fn dispatch(&mut self) {
         let (session, _) = self.fixture.machine.tables().indexes().sessions().next().unwrap();
-        self.fixture.run(Command::Dispatch(Dispatch { session, runs_max: 100 }));
+        self.fixture.run(Command::Dispatch(Dispatch { session, runs_max: 100, only: None }));
     }
 
     /// Dispatches the ready runs and ends them with `action`.
@@ -200,6 +201,7 @@ fn workflow_quotes_only_the_pause_of_its_own_node_group() {
             node_group,
             by: "ada".into(),
             reason: "audit".into(),
+            until: None,
         }));
     }
     let causes = it.causes(run);
@@ -274,7 +276,7 @@ fn steps_of_a_cancelled_workflow_name_the_cancel() {
         vec![wide, after("next", When::Success), after("page", When::Failure), after("tidy", When::Always)];
     let run = it.submit(workflow("flow", steps));
     let (request, job) = (RequestKey::None, JobRef::Id(run.job));
-    it.fixture.run(Command::Cancel(Cancel { request, job, reason: String::new() }));
+    it.fixture.run(Command::Cancel(Cancel { request, job, reason: String::new(), rejects_approval: false }));
     it.fixture.run(Command::Tick);
     let reasons: Vec<String> = it.steps(run).into_iter().map(|step| step.why).collect();
     assert_eq!(
@@ -364,7 +366,12 @@ fn child_is_told_why_its_workflow_was_cancelled() {
     let run = it.submit(workflow("flow", vec![step("a", 1, &[])]));
     it.dispatch();
     let reason = "wrong day".to_owned();
-    it.fixture.run(Command::Cancel(Cancel { request: RequestKey::None, job: JobRef::Id(run.job), reason }));
+    it.fixture.run(Command::Cancel(Cancel {
+        request: RequestKey::None,
+        job: JobRef::Id(run.job),
+        reason,
+        rejects_approval: false,
+    }));
     let tables = it.fixture.machine.tables();
     let (execution, child) = tables.indexes().executing_after(None).next().unwrap();
     assert_eq!(
@@ -505,11 +512,16 @@ fn a_job_stands_for_its_dead_run_and_not_for_a_later_terminated_one() {
     let dead = it.submit(spec);
     let (request, job, reason) = (RequestKey::None, JobRef::Id(dead.job), String::new());
     let trigger = JobOperation { request, job: job.clone(), expected_revision: 0, reason };
-    it.fixture.run(Command::Trigger(trigger.clone()));
+    it.fixture.run(Command::trigger(trigger.clone()));
     it.execute(Action::ExecuteFailed);
-    it.fixture.run(Command::Trigger(trigger));
+    it.fixture.run(Command::trigger(trigger));
     let run = RunId { number: 1, ..dead };
-    it.fixture.run(Command::Terminate(Terminate { request: RequestKey::None, run, reason: String::new() }));
+    it.fixture.run(Command::Terminate(Terminate {
+        request: RequestKey::None,
+        run,
+        reason: String::new(),
+        cleanup: false,
+    }));
     for names_steps in [false, true] {
         let rows = it.fixture.machine.tables();
         let target = rows.resolve_retry(rows.resolve_job(&job).unwrap().unwrap(), names_steps);

@@ -52,24 +52,28 @@ impl Harness {
             kinds: Vec::new(),
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         };
         harness.apply(0, Command::TrackerOnline(online));
         harness
     }
 
     fn apply(&mut self, second: u64, command: Command) {
-        let entry = LogEntry { at: Timestamp::from_millis(second * 1000), commands: vec![command] };
+        let entry = LogEntry::new(Timestamp::from_millis(second * 1000), [command]);
         self.fixture.apply(entry);
     }
 
     fn submit(&mut self, spec: JobSpec) {
         let jobs = vec![Arc::new(spec)];
-        self.apply(0, Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
+        self.apply(0, Command::Submit(Submit::new(RequestKey::None, jobs)));
     }
 
     fn start_runs(&mut self, second: u64) {
         self.apply(second, Command::Tick);
-        self.apply(second, Command::Dispatch(Dispatch { session: "1.0".parse().unwrap(), runs_max: 9 }));
+        self.apply(
+            second,
+            Command::Dispatch(Dispatch { session: "1.0".parse().unwrap(), runs_max: 9, only: None }),
+        );
     }
 
     fn end_runs(&mut self, second: u64, action: Action) {
@@ -184,7 +188,12 @@ fn job_is_stale_counted_from_its_last_success_unless_its_group_is_paused() {
     harness.end_runs(110, Action::ExecuteSuccess);
     assert_eq!(harness.evaluate(210), ["recover job_stale"]);
     assert_eq!(harness.evaluate(211), ["raise job_stale trade/sync"]);
-    let pause = PauseQueue { node_group: "trade".parse().unwrap(), by: "ann".into(), reason: String::new() };
+    let pause = PauseQueue {
+        node_group: "trade".parse().unwrap(),
+        by: "ann".into(),
+        reason: String::new(),
+        until: None,
+    };
     harness.apply(212, Command::PauseQueue(pause));
     assert_eq!(harness.evaluate(213), ["recover job_stale"]);
     harness.apply(214, Command::ResumeQueue(ResumeQueue { node_group: "trade".parse().unwrap() }));
@@ -212,7 +221,15 @@ fn failure_alarms_end_with_a_cancel_or_after_the_quiet_period() {
     harness.end_runs(1, Action::ExecuteFailed);
     assert_eq!(harness.evaluate(2), NOTHING);
     let job = JobRef::Key("trade".parse().unwrap(), "cancelled".parse().unwrap());
-    harness.apply(3, Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }));
+    harness.apply(
+        3,
+        Command::Cancel(Cancel {
+            request: RequestKey::None,
+            job,
+            reason: String::new(),
+            rejects_approval: false,
+        }),
+    );
     assert_eq!(harness.evaluate(4), ["recover job_failed"]);
     assert_eq!(harness.evaluate(600), NOTHING);
     assert_eq!(harness.evaluate(601), ["recover job_failed", "recover run_failures"]);

@@ -8,7 +8,7 @@ use raftsman_state_machine::query::same_work::SameWork;
 use raftsman_state_machine::schema::command::{JobOperation, JobRef, RequestKey, Retry, RetryTarget};
 use raftsman_state_machine::schema::reply::OperationReply;
 use raftsman_state_machine::schema::row::{FinalState, HistoryRow, JobRow, SkipReason};
-use raftsman_state_machine::schema::workflow::{PendingEdit, RetrySteps, StepChoices};
+use raftsman_state_machine::schema::workflow::{PendingEdit, StepChoices};
 use raftsman_state_machine::{BaseError, Command, Reply, RunState};
 
 use super::{Action, Advice};
@@ -24,7 +24,7 @@ impl Health<'_> {
             expected_revision: 0,
             reason: String::new(),
         };
-        let is_safe = self.plan(&Command::Trigger(operation))?.is_some_and(|plan| plan.warnings.is_empty());
+        let is_safe = self.plan(Command::trigger(operation))?.is_some_and(|plan| plan.warnings.is_empty());
         Ok(is_safe.then(|| guarded(Advice::new(introduction, Action::Trigger(job)))))
     }
 
@@ -230,18 +230,14 @@ impl Health<'_> {
     }
 
     fn plan_retry(&self, run: RunId, steps: StepChoices) -> Result<Option<Plan>, BaseError> {
-        let retry = Retry { request: RequestKey::None, target: RetryTarget::Run(run), reason: String::new() };
-        self.plan(&if steps == StepChoices::default() {
-            Command::Retry(retry)
-        } else {
-            Command::RetrySteps(RetrySteps { retry, steps })
-        })
+        let (target, from) = (RetryTarget::Run(run), steps.into());
+        self.plan(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new(), from }))
     }
 
     /// Returns `None` if the command would start no run.
-    fn plan(&self, command: &Command) -> Result<Option<Plan>, BaseError> {
-        let mut trial = None;
-        (self.indexes)(&mut |tables| trial = Some(tables.plan(command, self.now)));
+    fn plan(&self, command: Command) -> Result<Option<Plan>, BaseError> {
+        let (envelope, mut trial) = (command.into(), None);
+        (self.indexes)(&mut |tables| trial = Some(tables.plan(&envelope, self.now)));
         Ok(trial.transpose()?.and_then(|mut trial| match trial.reply {
             Reply::Retried(_) | Reply::Operation(OperationReply::Triggered(_)) => trial.plans.pop(),
             _ => None,

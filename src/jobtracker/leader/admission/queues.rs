@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use raftsman_domain::{JobSpec, NodeGroup, Workflow};
-use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::codec::encoded_len;
 use raftsman_state_machine::schema::job_set::JobDefinition;
+use raftsman_state_machine::{Command, Envelope};
 
 use super::backlog_pacing::BacklogPacing;
 use super::controller::AdmissionQueue;
@@ -55,9 +55,10 @@ pub fn weight_of_lines(lines: &[LogLines]) -> usize {
 
 /// The bytes that a command counts for in admission and in an entry: its encoded size, plus an allowance for each job, step,
 /// item, result and log line, which take more memory and time than their few bytes suggest.
-pub fn weight(command: &Command) -> usize {
+pub fn weight(envelope: &Envelope) -> usize {
+    let command = &envelope.command;
     let steps = |workflow: Option<&Workflow>| workflow.map_or(0, Workflow::stored_steps);
-    let items = match command.innermost() {
+    let items = match command {
         Command::Submit(_) | Command::ApplyJobs(_) => {
             jobs_of(command).map(|job| 1 + steps(job.extension.workflow.as_deref())).sum()
         }
@@ -72,7 +73,7 @@ pub fn weight(command: &Command) -> usize {
         Command::BizLog(log) => log.lines.iter().map(|of| of.lines.len()).sum(),
         _ => 0,
     };
-    COMMAND_BYTES + encoded_len(command) + ITEM_BYTES * items
+    COMMAND_BYTES + encoded_len(envelope) + ITEM_BYTES * items
 }
 
 /// How the submissions of node groups are throttled in one entry.
@@ -88,10 +89,10 @@ pub(crate) struct Pacing<F> {
 #[derive(Debug)]
 pub(crate) struct CommandQueues<O> {
     /// The completion queue, which has the highest priority. Like the log queue, it stores each command's weight.
-    drain: VecDeque<(usize, Command, O)>,
-    requests: FairQueue<(Command, O)>,
+    drain: VecDeque<(usize, Envelope, O)>,
+    requests: FairQueue<(Envelope, O)>,
     throttle: BacklogPacing,
-    log: VecDeque<(usize, Command, O)>,
+    log: VecDeque<(usize, Envelope, O)>,
 }
 
 impl<O> CommandQueues<O> {
@@ -101,31 +102,38 @@ impl<O> CommandQueues<O> {
     }
 
     pub(crate) fn push(&mut self, queue: AdmissionQueue, command: Command, origin: O) {
-        self.push_weighed(queue, weight(&command), command, origin);
+        let envelope = Envelope::from(command);
+        self.push_weighed(queue, weight(&envelope), envelope, origin);
     }
 
     /// Like [`CommandQueues::push`], for a command whose [`weight`] is known. Weighing encodes the whole command.
-    pub(crate) fn push_weighed(&mut self, queue: AdmissionQueue, weight: usize, command: Command, origin: O) {
+    pub(crate) fn push_weighed(
+        &mut self,
+        queue: AdmissionQueue,
+        weight: usize,
+        envelope: Envelope,
+        origin: O,
+    ) {
         match queue {
-            AdmissionQueue::Completion => self.drain.push_back((weight, command, origin)),
+            AdmissionQueue::Completion => self.drain.push_back((weight, envelope, origin)),
             AdmissionQueue::Request => {
-                self.requests.push(group_of(&command).cloned(), weight, (command, origin))
+                self.requests.push(group_of(&envelope.command).cloned(), weight, (envelope, origin))
             }
-            AdmissionQueue::Log => self.log.push_back((weight, command, origin)),
+            AdmissionQueue::Log => self.log.push_back((weight, envelope, origin)),
         }
     }
 
     /// Moves the log commands of the matching origins to the end of the completion queue, preserving their
     /// order.
     pub(crate) fn promote_logs(&mut self, which: impl Fn(&O) -> bool) {
-        for (weight, command, origin) in std::mem::take(&mut self.log) {
+        for (weight, envelope, origin) in std::mem::take(&mut self.log) {
             let queue = if which(&origin) { &mut self.drain } else { &mut self.log };
-            queue.push_back((weight, command, origin));
+            queue.push_back((weight, envelope, origin));
         }
     }
 
     /// Removes as many commands as fit into one entry, in priority order.
-    pub(crate) fn take_entry(&mut self, pacing: Pacing<impl Fn(&NodeGroup) -> bool>) -> Vec<(Command, O)> {
+    pub(crate) fn take_entry(&mut self, pacing: Pacing<impl Fn(&NodeGroup) -> bool>) -> Vec<(Envelope, O)> {
         let mut entry = EntryBuilder { taken: Vec::new(), bytes: 0 };
         if entry.take_all(&mut self.drain) && self.take_requests(&mut entry, &pacing) {
             entry.take_all(&mut self.log);
@@ -156,19 +164,19 @@ impl<O> CommandQueues<O> {
             if !entry.try_reserve(weight) {
                 return false;
             }
-            let Some((command, origin)) = self.requests.pop() else { break };
-            if let Some(group) = group_of(&command).filter(|group| (pacing.applies_to)(group)) {
-                self.throttle.count(group, jobs_of(&command).count());
+            let Some((envelope, origin)) = self.requests.pop() else { break };
+            if let Some(group) = group_of(&envelope.command).filter(|group| (pacing.applies_to)(group)) {
+                self.throttle.count(group, jobs_of(&envelope.command).count());
             }
-            entry.taken.push((command, origin));
+            entry.taken.push((envelope, origin));
         }
         true
     }
 
     /// Removes and returns all queued commands.
-    pub(crate) fn drain(&mut self) -> impl Iterator<Item = (Command, O)> {
+    pub(crate) fn drain(&mut self) -> impl Iterator<Item = (Envelope, O)> {
         let requests = std::mem::take(&mut self.requests);
-        let unweighed = |(_, command, origin)| (command, origin);
+        let unweighed = |(_, envelope, origin)| (envelope, origin);
         self.drain
             .drain(..)
             .map(unweighed)
@@ -179,7 +187,7 @@ impl<O> CommandQueues<O> {
 
 /// An entry that is being filled.
 struct EntryBuilder<O> {
-    taken: Vec<(Command, O)>,
+    taken: Vec<(Envelope, O)>,
     bytes: usize,
 }
 
@@ -193,9 +201,9 @@ impl<O> EntryBuilder<O> {
     }
 
     /// Moves commands from `queue` into the entry. Returns false if not all of them fit.
-    fn take_all(&mut self, queue: &mut VecDeque<(usize, Command, O)>) -> bool {
+    fn take_all(&mut self, queue: &mut VecDeque<(usize, Envelope, O)>) -> bool {
         while queue.front().is_some_and(|(weight, ..)| self.try_reserve(*weight)) {
-            self.taken.extend(queue.pop_front().map(|(_, command, origin)| (command, origin)));
+            self.taken.extend(queue.pop_front().map(|(_, envelope, origin)| (envelope, origin)));
         }
         queue.is_empty()
     }
@@ -209,7 +217,7 @@ pub fn group_of(command: &Command) -> Option<&NodeGroup> {
 
 /// Returns the jobs that a command may create. Quotas and pacing count them.
 pub(crate) fn jobs_of(command: &Command) -> impl Iterator<Item = &JobSpec> + Clone {
-    let (submitted, applied): (&[Arc<JobSpec>], &[JobDefinition]) = match command.innermost() {
+    let (submitted, applied): (&[Arc<JobSpec>], &[JobDefinition]) = match command {
         Command::Submit(submit) => (submit.jobs.as_slice(), &[]),
         Command::ApplyJobs(apply) => (&[], apply.jobs.as_slice()),
         _ => (&[], &[]),
@@ -287,7 +295,7 @@ mod tests {
         });
         assert_eq!(group_of(&apply).map(NodeGroup::as_str), Some("trade"));
         assert_eq!(jobs_of(&apply).count(), 100);
-        assert!(weight(&apply) >= weight(&Command::Submit(submit)));
+        assert!(weight(&apply.into()) >= weight(&Command::Submit(submit).into()));
     }
 
     #[test]
@@ -295,8 +303,10 @@ mod tests {
         let step = Step::new("a".parse().unwrap());
         let of = |steps| Some(Arc::new(Workflow { steps, ..Workflow::default() }));
         let steps = of(vec![Step { workflow: of(vec![step.clone(); 4]), ..step }]);
-        let allowances =
-            |command: &Command| (weight(command) - COMMAND_BYTES - encoded_len(command)) / ITEM_BYTES;
+        let allowances = |command: &Command| {
+            let envelope = command.clone().into();
+            (weight(&envelope) - COMMAND_BYTES - encoded_len(&envelope)) / ITEM_BYTES
+        };
         let Command::Submit(mut submit) = submit("trade", 1) else { unreachable!() };
         Arc::make_mut(&mut submit.jobs[0]).extension.workflow.clone_from(&steps);
         assert_eq!(allowances(&Command::Submit(submit)), 1 + 5);
@@ -308,7 +318,7 @@ mod tests {
     fn submit(group: &str, jobs: usize) -> Command {
         let (task, kind) = (TaskId::new("t").unwrap(), Kind::new("k").unwrap());
         let job = Arc::new(JobSpec::new(NodeGroup::new(group).unwrap(), task, kind));
-        Command::Submit(Submit { request: RequestKey::None, jobs: vec![job; jobs], rejected: Vec::new() })
+        Command::Submit(Submit::new(RequestKey::None, vec![job; jobs]))
     }
 
     #[test]

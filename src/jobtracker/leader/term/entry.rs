@@ -7,9 +7,9 @@ use std::time::Instant;
 use raftsman_dispatch::{Event, Intent, Load, RoutedDemand};
 use raftsman_domain::{Action, ExecutionId, JobSpec, Kind, NodeGroup, SessionId, Timestamp};
 use raftsman_state_machine::query::next_children::NextChildren;
-use raftsman_state_machine::schema::command::{Complete, Dispatch, DispatchOnly, Reclaim, Return, RunClass};
+use raftsman_state_machine::schema::command::{Complete, Dispatch, Reclaim, Return, RunClass};
 use raftsman_state_machine::schema::row::JobRow;
-use raftsman_state_machine::{BaseError, Command, Indexes, LogEntry, ProcessHold, StateMachine};
+use raftsman_state_machine::{BaseError, Command, Envelope, Indexes, LogEntry, ProcessHold, StateMachine};
 
 use super::LeaderState;
 use super::proposal::{BuiltEntry, InFlightEntry, Origin};
@@ -43,8 +43,10 @@ impl LeaderState {
         let mut taken = self.take_commands(jobs_max, jobs_max.is_none());
         if !self.ticking && self.next_due.is_some_and(|due| due <= at) {
             self.ticking = true;
-            taken.push((Command::Tick, Origin::Tick));
-            taken.extend(self.burst_pacing.overtake().map(|it| (Command::Overtake(it), Origin::Internal)));
+            taken.push((Command::Tick.into(), Origin::Tick));
+            taken.extend(
+                self.burst_pacing.overtake().map(|it| (Command::Overtake(it).into(), Origin::Internal)),
+            );
         }
         let mut expected = self.predict_ready(now, at, &taken);
         taken.extend(self.dispatches(now, jobs_max));
@@ -71,7 +73,7 @@ impl LeaderState {
     }
 
     /// Takes queued commands. `jobs_max` is the limit that isolates node groups from each other.
-    fn take_commands(&mut self, jobs_max: Option<u32>, fills_empty_entry: bool) -> Vec<(Command, Origin)> {
+    fn take_commands(&mut self, jobs_max: Option<u32>, fills_empty_entry: bool) -> Vec<(Envelope, Origin)> {
         let (roster, machine) = (self.dispatcher.roster(), &self.machine);
         // Throttling submissions gains their own group nothing if none of its runs can start.
         let has_backlog = |group: &NodeGroup| {
@@ -88,8 +90,8 @@ impl LeaderState {
         })
     }
 
-    fn record_activity(&mut self, now: Instant, taken: &[(Command, Origin)]) {
-        for (command, origin) in taken {
+    fn record_activity(&mut self, now: Instant, taken: &[(Envelope, Origin)]) {
+        for (Envelope { command, .. }, origin) in taken {
             let group = match origin {
                 Origin::Dispatch { session, .. } => self.dispatcher.roster().group_of(*session),
                 _ => group_of(command),
@@ -102,10 +104,11 @@ impl LeaderState {
 
     /// Returns the groups in which the commands free slots without a session's message, as a reclaim after a timeout or a
     /// result without a session does. If the run ends there, nothing else prompts a dispatch.
-    fn groups_freed_by(&self, taken: &[(Command, Origin)]) -> BTreeSet<NodeGroup> {
+    fn groups_freed_by(&self, taken: &[(Envelope, Origin)]) -> BTreeSet<NodeGroup> {
         let mut ended: Vec<&ExecutionId> = Vec::new();
-        for (command, _) in taken.iter().filter(|(_, origin)| !matches!(origin, Origin::Completed { .. })) {
-            let command = command.innermost();
+        for (Envelope { command, .. }, _) in
+            taken.iter().filter(|(_, origin)| !matches!(origin, Origin::Completed { .. }))
+        {
             if let Command::Reclaim(Reclaim { executions, .. }) | Command::Return(Return { executions, .. }) =
                 command
             {
@@ -147,7 +150,7 @@ impl LeaderState {
         &mut self,
         now: Instant,
         at: Timestamp,
-        taken: &[(Command, Origin)],
+        taken: &[(Envelope, Origin)],
     ) -> Vec<(NodeGroup, Kind, usize)> {
         let mut expected: BTreeMap<(NodeGroup, Kind), usize> = BTreeMap::new();
         let (mut first_children, mut released) = (Vec::new(), Vec::new());
@@ -158,8 +161,8 @@ impl LeaderState {
                 *expected.entry((spec.node_group.clone(), spec.kind.clone())).or_default() += 1;
             }
         };
-        for (command, origin) in taken {
-            if let Command::Submit(submit) = command.innermost() {
+        for (Envelope { command, .. }, origin) in taken {
+            if let Command::Submit(submit) = command {
                 let at_once =
                     submit.jobs.iter().filter(|spec| spec.one_shot_due(at).is_some_and(|due| due <= at));
                 at_once.for_each(|spec| expect(spec));
@@ -212,7 +215,7 @@ impl LeaderState {
         due.into_iter().filter_map(|waiter| tables.job_row(waiter.job()).transpose()).collect()
     }
 
-    fn dispatches(&mut self, now: Instant, jobs_max: Option<u32>) -> Vec<(Command, Origin)> {
+    fn dispatches(&mut self, now: Instant, jobs_max: Option<u32>) -> Vec<(Envelope, Origin)> {
         if self.dirty.is_empty() || !self.deliveries.pauses.is_empty() {
             return Vec::new();
         }
@@ -262,12 +265,8 @@ impl LeaderState {
         let dispatch = |intent| match intent {
             Intent::Dispatch { session, runs_max } => {
                 let origin = Origin::Dispatch { session, requested: runs_max };
-                let dispatch = Dispatch { session, runs_max };
-                let command = match with_suspects.contains(&session) {
-                    true => Command::DispatchOnly(DispatchOnly { dispatch, class: RunClass::Ordinary }),
-                    false => Command::Dispatch(dispatch),
-                };
-                Some((command, origin))
+                let only = with_suspects.contains(&session).then_some(RunClass::Ordinary);
+                Some((Command::Dispatch(Dispatch { session, runs_max, only }).into(), origin))
             }
             Intent::Offline { .. }
             | Intent::Terminate { .. }

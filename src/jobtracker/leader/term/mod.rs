@@ -155,9 +155,9 @@ impl LeaderState {
 
     pub fn handle(&mut self, now: Instant, message: ToLeader) -> Result<(), BaseError> {
         match message {
-            ToLeader::Propose { queue, command, permit, reply } => {
+            ToLeader::Propose { queue, envelope, permit, reply } => {
                 let weight = permit.bytes();
-                self.queues.push_weighed(queue, weight, command, Origin::Caller { reply, _permit: permit });
+                self.queues.push_weighed(queue, weight, envelope, Origin::Caller { reply, _permit: permit });
             }
             ToLeader::Hello { hello, outbox, stream } => {
                 self.handle_hello(now, PendingSession { hello, outbox, stream })?

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use raftsman_dispatch::client_notifier::Subscription;
 use raftsman_domain::{ExecutionId, Identity, Kind, NodeGroup, RunId, SessionId};
 use raftsman_state_machine::schema::command::{JobPlan, OfflineReason, Purge};
-use raftsman_state_machine::{Applied, Command, LogEntry, Reply};
+use raftsman_state_machine::{Applied, Envelope, LogEntry, Reply};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -31,7 +31,7 @@ pub enum ProposalOutcome {
 pub enum ToLeader {
     Propose {
         queue: AdmissionQueue,
-        command: Command,
+        envelope: Envelope,
         permit: AdmissionPermit,
         reply: oneshot::Sender<ProposalOutcome>,
     },

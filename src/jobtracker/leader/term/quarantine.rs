@@ -12,8 +12,8 @@
 use std::collections::BTreeMap;
 
 use raftsman_domain::{AcceptedKinds, NodeGroup, SessionId};
-use raftsman_state_machine::schema::command::{Dispatch, DispatchOnly, RunClass};
-use raftsman_state_machine::{Command, ReadyGroup, ReadyRank, StateMachine};
+use raftsman_state_machine::schema::command::{Dispatch, RunClass};
+use raftsman_state_machine::{Command, Envelope, ReadyGroup, ReadyRank, StateMachine};
 
 use super::LeaderState;
 use super::proposal::Origin;
@@ -29,7 +29,7 @@ impl LeaderState {
         machine: &StateMachine,
         group: &NodeGroup,
         ready: &ReadyGroup,
-    ) -> Option<(Command, Origin)> {
+    ) -> Option<(Envelope, Origin)> {
         // One at a time, since the tables count a quarantined session only after its dispatch is applied.
         if self.quarantining.contains_key(group) {
             return None;
@@ -72,9 +72,8 @@ impl LeaderState {
             .min_by_key(|(session, ..)| load(*session))?;
         self.dispatcher.reserve(session, 1);
         self.quarantining.insert(group.clone(), session);
-        let dispatch =
-            DispatchOnly { dispatch: Dispatch { session, runs_max: 1 }, class: RunClass::SuspectedPoison };
-        Some((Command::DispatchOnly(dispatch), Origin::Dispatch { session, requested: 1 }))
+        let dispatch = Dispatch { session, runs_max: 1, only: Some(RunClass::SuspectedPoison) };
+        Some((Command::Dispatch(dispatch).into(), Origin::Dispatch { session, requested: 1 }))
     }
 
     /// Clears the quarantine markers of dispatches that are no longer in flight.

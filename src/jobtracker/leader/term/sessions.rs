@@ -12,7 +12,7 @@ use raftsman_domain::{AcceptedKinds, ExecutionId, Labels, Millis, RunId, Session
 use raftsman_fault_injection::failpoint::failpoint;
 use raftsman_state_machine::schema::command::{
     BizLog, Complete, Completion, ExecutionLines, OfflineReason, Reclaim, ReclaimReason, Return, Stats,
-    TrackerOffline, TrackerOnline, TrackerOnlineWith, TrackerSample, TrackerStopping,
+    TrackerOffline, TrackerOnline, TrackerSample, TrackerStopping,
 };
 use raftsman_state_machine::schema::extension::OnlineExtension;
 use raftsman_state_machine::schema::reply::{CompleteReply, Push};
@@ -71,6 +71,7 @@ impl LeaderState {
             kinds: hello.kinds.iter().cloned().collect(),
             held_executions: hello.running.union(&hello.unacknowledged).copied().collect(),
             extension,
+            labels: None,
         };
         let command = online_command(online, Some(&hello.labels));
         self.queues.push(AdmissionQueue::Completion, command, Origin::Hello(Box::new(pending)));
@@ -176,6 +177,7 @@ impl LeaderState {
                 kinds,
                 held_executions: override_messages,
                 extension: OnlineExtension::default(),
+                labels: None,
             };
             let command = online_command(online, labels.as_ref());
             self.queues.push(AdmissionQueue::Completion, command, Origin::Internal);
@@ -534,10 +536,8 @@ impl LeaderState {
 
 /// Returns the command that registers a TaskTracker.
 fn online_command(online: TrackerOnline, labels: Option<&Labels>) -> Command {
-    match labels.filter(|labels| !labels.is_empty()) {
-        Some(labels) => Command::TrackerOnlineWith(TrackerOnlineWith { online, labels: labels.clone() }),
-        None => Command::TrackerOnline(online),
-    }
+    let labels = labels.filter(|labels| !labels.is_empty()).cloned();
+    Command::TrackerOnline(TrackerOnline { labels, ..online })
 }
 
 /// Queues a message. Returns false if the outbox is full or closed.

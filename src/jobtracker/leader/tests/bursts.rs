@@ -135,7 +135,7 @@ fn pauses_end_early_enough_for_slow_ticks_to_finish_before_a_misfire() {
     while ticks.len() < 3 {
         let mut seconds = 1;
         if let Some((entry, proposed)) = term.state.build_entry(term.now, term.at) {
-            if entry.commands.contains(&Command::Tick) {
+            if entry.commands.contains(&Command::Tick.into()) {
                 ticks.push((entry.at.as_millis() - DUE_MS) / 1_000);
                 seconds = 4;
             }
@@ -159,7 +159,7 @@ fn time_critical_job_that_is_due_during_a_pause_is_not_skipped() {
     assert_eq!(scene.unsettled(), DUE_PER_ENTRY_MAX + 100);
     // The first of the two remaining ticks must take the job, because the second is too late.
     scene.term.at = Timestamp::from_millis(DUE_MS + 5);
-    assert!(scene.term.commit_entry().unwrap().contains(&Command::Tick));
+    assert!(scene.term.commit_entry().unwrap().contains(&Command::Tick.into()));
     scene.advance_to(DUE_MS + 100);
     assert_eq!((scene.unsettled(), scene.skipped()), (0, 0));
 }
@@ -188,9 +188,9 @@ fn gated_job_that_is_submitted_behind_many_others_during_a_pause_is_not_skipped(
     urgent.extension.gate = Some(Box::new(JobGate::new("db".parse().unwrap(), GateKey::default())));
     let jobs = (0..1_000).map(|n| later(&format!("other {n}"))).chain([urgent]).map(Arc::new).collect();
     // The leader's loop would commit the remaining ticks before the clock could advance.
-    let submit = Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() });
+    let submit = Command::Submit(Submit::new(RequestKey::None, jobs));
     let index = scene.term.machine.read().applied_index() + 1;
-    scene.term.machine.write().apply(index, &LogEntry { at: scene.term.at, commands: vec![submit] }).unwrap();
+    scene.term.machine.write().apply(index, &LogEntry::new(scene.term.at, [submit])).unwrap();
 
     scene.term.at = Timestamp::from_millis(DUE_MS + 9);
     scene.term.commit_entry().unwrap();

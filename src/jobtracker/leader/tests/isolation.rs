@@ -13,10 +13,11 @@ fn job_of(group: &str, task: impl ToString) -> JobSpec {
 /// Queues a submission without committing it.
 fn enqueue(term: &mut Term, jobs: impl IntoIterator<Item = JobSpec>) {
     let jobs = jobs.into_iter().map(Arc::new).collect();
-    let command = Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() });
-    let permit = term.admission.try_acquire(AdmissionQueue::Request, queues::weight(&command)).unwrap();
+    let command = Command::Submit(Submit::new(RequestKey::None, jobs));
+    let permit =
+        term.admission.try_acquire(AdmissionQueue::Request, queues::weight(&command.clone().into())).unwrap();
     let reply = oneshot::channel().0;
-    term.send(ToLeader::Propose { queue: AdmissionQueue::Request, command, permit, reply });
+    term.send(ToLeader::Propose { queue: AdmissionQueue::Request, envelope: command.into(), permit, reply });
 }
 
 /// Returns the number of jobs that the commands submit, and the number that they may start.
@@ -63,7 +64,7 @@ fn flood_of_submissions_leaves_the_second_entry_to_other_groups() {
     term.submit("first");
     (0..10).for_each(|batch| enqueue(&mut term, (0..100).map(|task| job_of("flood", 100 * batch + task))));
     let (entry, in_flight) = term.state.build_entry(term.now, term.at).unwrap();
-    assert_eq!(jobs_in(&entry.commands), (100, 0));
+    assert_eq!(jobs_in(&Vec::from_iter(entry.commands.iter().map(|it| it.command.clone()))), (100, 0));
     assert!(term.state.build_entry(term.now, term.at).is_none(), "the flood waits for its entry in flight");
     enqueue(&mut term, [job("second")]);
     assert_eq!(term.commit_entry().map(|commands| jobs_in(&commands)), Some((1, 0)));

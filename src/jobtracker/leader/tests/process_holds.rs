@@ -65,14 +65,10 @@ impl Term {
 
     /// Queues a submit without committing it.
     fn queue(&mut self, spec: JobSpec) {
-        let command = Command::Submit(Submit {
-            request: RequestKey::None,
-            jobs: vec![spec.into()],
-            rejected: Vec::new(),
-        });
+        let command = Command::Submit(Submit::new(RequestKey::None, vec![spec.into()]));
         let queue = AdmissionQueue::Request;
         let (permit, (reply, _)) = (self.admission.try_acquire(queue, 1).unwrap(), oneshot::channel());
-        self.send(ToLeader::Propose { queue, command, permit, reply });
+        self.send(ToLeader::Propose { queue, envelope: command.into(), permit, reply });
     }
 
     fn set_limits(&mut self, reclaims_max: u32, stall_max_seconds: u64) {
@@ -193,7 +189,7 @@ fn dispatches_in_flight_with_a_suspect_start_nothing_in_its_process() {
             (!is_same_entry).then(|| term.state.build_entry(term.now, term.at).expect("suspects are ready"));
         term.queue(job_of("default", "t"));
         let second = term.state.build_entry(term.now, term.at).expect("a submit is queued");
-        assert!(second.0.commands.iter().any(|command| matches!(command, Command::Dispatch(_))));
+        assert!(second.0.commands.iter().any(|it| matches!(it.command, Command::Dispatch(_))));
         for (entry, proposed) in first.into_iter().chain([second]) {
             let index = term.machine.read().applied_index() + 1;
             let applied = term.machine.write().apply(index, &entry).unwrap();

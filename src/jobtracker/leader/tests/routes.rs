@@ -34,10 +34,10 @@ fn routed(task: &str, labels: Labels, sticky_key: Option<&str>) -> JobSpec {
 /// Submits a job and returns the kinds of commands in each entry that follows. It fails if the leader keeps proposing.
 fn entries_of_submit(term: &mut Term, spec: JobSpec) -> Vec<Vec<&'static str>> {
     let jobs = vec![spec.into()];
-    let command = Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() });
+    let command = Command::Submit(Submit::new(RequestKey::None, jobs));
     let queue = AdmissionQueue::Request;
     let (permit, (reply, _)) = (term.admission.try_acquire(queue, 1).unwrap(), oneshot::channel());
-    term.send(ToLeader::Propose { queue, command, permit, reply });
+    term.send(ToLeader::Propose { queue, envelope: command.into(), permit, reply });
     let name = |command: &Command| if matches!(command, Command::Dispatch(_)) { "dispatch" } else { "other" };
     let entries = std::iter::from_fn(|| term.commit_entry()).take(10);
     let entries: Vec<Vec<&'static str>> = entries.map(|entry| entry.iter().map(name).collect()).collect();

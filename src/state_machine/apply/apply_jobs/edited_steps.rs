@@ -15,11 +15,11 @@ use crate::lifecycle::workflow::retry::preview;
 use crate::lifecycle::{dead_queue, end, suspension};
 use crate::query::work::step_edits::{EditedRun, StepEffect};
 use crate::retention::expire;
-use crate::schema::command::{RequestKey, Retry, RetryTarget};
+use crate::schema::command::{RequestKey, Retry, RetryFrom, RetryTarget};
 use crate::schema::level::Rule;
 use crate::schema::reply::Reply;
 use crate::schema::row::{ActiveRun, FinalState, HistoryRow, JobRow};
-use crate::schema::workflow::{PendingEdit, StepChoices, StepState, WorkflowRow};
+use crate::schema::workflow::{PendingEdit, StepState, WorkflowRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
@@ -92,8 +92,13 @@ pub(super) fn continue_run(
     if needs_choice {
         return Ok(());
     }
-    let request = Retry { request: RequestKey::None, target: RetryTarget::Unresolved(run), reason };
-    match retry::apply(change, &request, Some(&StepChoices::default()))? {
+    let request = Retry {
+        request: RequestKey::None,
+        target: RetryTarget::Unresolved(run),
+        reason,
+        from: RetryFrom::Failure,
+    };
+    match retry::apply(change, &request)? {
         Reply::Retried(retry) => suspended.map_or(Ok(()), |since| hold(change, retry, since)),
         Reply::Rejected(rejection) => {
             edit.reason = rejection.to_string();

@@ -27,7 +27,7 @@ pub(in crate::apply) fn around(
         return apply(change, command);
     };
     if let Some(rejection) = approvers::check_child(change, (run, &live), operation)? {
-        let first_reply = command.request_key().map(|key| change.rows_before().first_reply(&key));
+        let first_reply = command.request_key().map(|key| change.rows_before().first_reply(key));
         return Ok(first_reply.transpose()?.flatten().unwrap_or(Reply::Rejected(rejection)));
     }
     let reply = apply(change, command)?;
@@ -46,23 +46,22 @@ type Effect<'a> = (ChildOperation, Option<(Verdict, &'a str)>);
 fn effect_of(command: &Command) -> Option<Effect<'_>> {
     use ChildOperation::{Edit, Release, Stop};
     Some(match command {
-        Command::Resume(it) | Command::Trigger(it) => (Release, Some((Verdict::Approved, &it.reason))),
-        Command::TriggerWith(it) => (Edit, Some((Verdict::Approved, &it.operation.reason))),
-        Command::Cancel(it) | Command::Reject(it) => (Stop, Some((Verdict::Rejected, &it.reason))),
+        Command::Resume(it) => (Release, Some((Verdict::Approved, &it.reason))),
+        Command::Trigger(it) => {
+            (if it.overrides.is_some() { Edit } else { Release }, Some((Verdict::Approved, &it.operation.reason)))
+        }
+        Command::Cancel(it) => (Stop, Some((Verdict::Rejected, &it.reason))),
         Command::Delete(it) => (Stop, Some((Verdict::Rejected, &it.reason))),
-        Command::Terminate(_) | Command::StopWorkflow(_) => (Stop, None),
+        Command::Terminate(_) => (Stop, None),
         Command::Update(_) => (Edit, None),
         // A retry reaches only a root, and checks its own choices. A child has no task key that the others could name.
         Command::Retry(_)
-        | Command::RetrySteps(_)
-        | Command::RetryFromStart(_)
         | Command::Submit(_)
         | Command::ApplyJobs(_)
         | Command::PruneJobs(_)
         | Command::ChangeScheduleSet(_)
         // These decide nothing.
         | Command::Suspend(_)
-        | Command::SuspendWith(_)
         | Command::Dismiss(_)
         | Command::Signal(_)
         | commands_with!(scope, No) => return None,

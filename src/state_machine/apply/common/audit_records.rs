@@ -8,7 +8,7 @@ use crate::schema::audit::{
     AuditEvent, AuditRow, AuditedJob, AuditedLimitChange, GroupAuditEvent, JobAuditEvent,
     TaskTrackerAuditEvent, TokenAuditEvent,
 };
-use crate::schema::command::{Command, JobRef};
+use crate::schema::command::{Command, Envelope, JobRef, Retry, RetryFrom};
 use crate::schema::command_table::commands_with;
 use crate::schema::gate::GateChange;
 use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, PruneJobs};
@@ -32,7 +32,7 @@ impl PendingAudit {
         change: &Change<'_>,
         command: &Command,
     ) -> Result<PendingAudit, BaseError> {
-        let target = command.innermost().target_job();
+        let target = command.target_job();
         let id = target.map(|job| resolve_job(change, &job)).transpose()?.flatten();
         let job = id.map(|id| audited_job(change, id)).transpose()?.flatten();
         Ok(PendingAudit { job, limits: *change.limits() })
@@ -43,10 +43,9 @@ impl PendingAudit {
         self,
         change: &mut Change<'_>,
         actor: &Actor,
-        command: &Command,
+        Envelope { command, bulk_request, .. }: &Envelope,
         reply: &Reply,
     ) -> Result<(), BaseError> {
-        let (bulk_request, command) = (command.bulk_request(), command.innermost());
         let events = match (command, reply) {
             (Command::CancelJobs(it), Reply::JobsCancelled(results)) => {
                 cancel_events(change, &it.jobs, results)?
@@ -79,39 +78,25 @@ impl PendingAudit {
             _ => None,
         };
         match command {
-            Command::Cancel(_)
-            | Command::Reject(_)
-            | Command::Retry(_)
-            | Command::RetryFromStart(_)
-            | Command::Update(_)
-            | Command::Trigger(_)
-            | Command::TriggerWith(_)
-            | Command::Delete(_)
-            | Command::Dismiss(_) => on_job(job_event(reply)?),
-            Command::RetrySteps(it) => match reply {
-                Reply::Retried(run) => Some(AuditEvent::StepsRetried {
-                    job: self.job.clone()?,
-                    run: *run,
-                    steps: it.steps.clone(),
-                }),
+            Command::Retry(Retry { from: RetryFrom::Steps(steps), .. }) => match reply {
+                Reply::Retried(run) => {
+                    Some(AuditEvent::StepsRetried { job: self.job.clone()?, run: *run, steps: steps.clone() })
+                }
                 _ => None,
             },
-            Command::StopWorkflow(stop) => match reply {
-                Reply::Terminating(_) => on_job(JobAuditEvent::Stopped(stop.run)),
-                _ => on_job(job_event(reply)?),
-            },
-            Command::Terminate(terminate) => match reply {
-                Reply::Terminating(_) => on_job(JobAuditEvent::Terminated(terminate.run)),
+            Command::Cancel(_)
+            | Command::Retry(_)
+            | Command::Update(_)
+            | Command::Trigger(_)
+            | Command::Delete(_)
+            | Command::Dismiss(_) => on_job(job_event(reply)?),
+            Command::Terminate(it) => match reply {
+                Reply::Terminating(_) if it.cleanup => on_job(JobAuditEvent::Stopped(it.run)),
+                Reply::Terminating(_) => on_job(JobAuditEvent::Terminated(it.run)),
                 _ => on_job(job_event(reply)?),
             },
             // `Ended` means that the job had no runs left to start.
-            Command::Suspend(_) => match reply {
-                Reply::Operation(OperationReply::Suspended(_) | OperationReply::Ended(_)) => {
-                    on_job(JobAuditEvent::Suspended)
-                }
-                _ => on_job(job_event(reply)?),
-            },
-            Command::SuspendWith(it) => match reply {
+            Command::Suspend(it) => match reply {
                 Reply::Operation(OperationReply::Suspended(_) | OperationReply::Ended(_)) => {
                     on_job(it.until.map_or(JobAuditEvent::Suspended, JobAuditEvent::SuspendedUntil))
                 }
@@ -123,10 +108,12 @@ impl PendingAudit {
                 }
                 _ => on_job(job_event(reply)?),
             },
-            Command::PauseQueue(it) => is_changed.then(|| on_group(&it.node_group, GroupAuditEvent::Paused)),
-            Command::PauseQueueUntil(it) => {
-                is_changed.then(|| on_group(&it.pause.node_group, GroupAuditEvent::PausedUntil(it.until)))
-            }
+            Command::PauseQueue(it) => is_changed.then(|| {
+                on_group(
+                    &it.node_group,
+                    it.until.map_or(GroupAuditEvent::Paused, GroupAuditEvent::PausedUntil),
+                )
+            }),
             Command::PauseCluster(it) => is_changed.then(|| {
                 // The command has just written the row, whose end may be later than the requested one.
                 let until = change.cluster_pause(it.scope).ok().flatten().and_then(|pause| pause.until());
@@ -331,23 +318,19 @@ fn resolve_job(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseE
 /// Returns the name that the caller gave for itself, and its reason.
 fn signer_and_reason(command: &Command) -> (&str, &str) {
     match command {
-        Command::Cancel(it) | Command::Reject(it) => ("", &it.reason),
+        Command::Cancel(it) => ("", &it.reason),
         Command::CancelWaiting(it) => ("", &it.reason),
         Command::CancelJobs(it) => ("", &it.reason),
-        Command::Terminate(it) | Command::StopWorkflow(it) => ("", &it.reason),
-        Command::Retry(it) | Command::RetryFromStart(it) => ("", &it.reason),
-        Command::RetrySteps(it) => ("", &it.retry.reason),
+        Command::Terminate(it) => ("", &it.reason),
+        Command::Retry(it) => ("", &it.reason),
         Command::Dismiss(it) => ("", &it.reason),
-        Command::Suspend(it) | Command::Resume(it) | Command::Trigger(it) | Command::Delete(it) => {
-            ("", &it.reason)
-        }
+        Command::Resume(it) | Command::Delete(it) => ("", &it.reason),
         Command::Update(it) => ("", &it.reason),
-        Command::TriggerWith(it) => ("", &it.operation.reason),
+        Command::Trigger(it) => ("", &it.operation.reason),
         Command::ApplyJobs(it) => ("", &it.reason),
         Command::PruneJobs(it) => ("", &it.reason),
         Command::PauseQueue(it) => (&it.by, &it.reason),
-        Command::PauseQueueUntil(it) => (&it.pause.by, &it.pause.reason),
-        Command::SuspendWith(it) => (&it.by, &it.operation.reason),
+        Command::Suspend(it) => (&it.by, &it.operation.reason),
         Command::PauseCluster(it) => (&it.by, &it.reason),
         Command::ResumeCluster(it) => (&it.by, ""),
         Command::Drain(it) => (&it.by, &it.reason),

@@ -6,4 +6,5 @@ mod bulk_audit;
 pub(super) mod idempotency;
 pub(super) mod job_lookup;
 pub(super) mod planned_run;
+pub(super) mod precondition;
 mod scope_guard;

@@ -21,7 +21,7 @@ use crate::{Command, JobState, Rows};
 impl Guard {
     /// Checks the node groups and kinds that the command itself names. The result does not depend on any state.
     pub fn check_request(&self, command: &Command) -> Option<Rejection> {
-        match command.innermost() {
+        match command {
             Command::Submit(submit) => submit.jobs.iter().find_map(|job| self.check_spec(job)),
             Command::ApplyJobs(apply) => apply.jobs.iter().find_map(|job| self.check_spec(&job.spec)),
             Command::PruneJobs(prune) => prune.tasks.iter().find_map(|(group, _)| self.check_group(group)),
@@ -33,7 +33,7 @@ impl Guard {
                 group.or_else(|| self.check_kind(patch.kind.as_ref()?))
             }
             Command::Update(Update { patch: None, .. })
-            | Command::TriggerWith(_)
+            | Command::Trigger(_)
             | Command::Signal(_)
             | commands_with!(scope, Target)
             | commands_with!(scope, No) => None,
@@ -42,20 +42,16 @@ impl Guard {
 
     /// Whether [`Guard::check_state`] can reject this command in some state.
     pub fn depends_on_state(&self, command: &Command) -> bool {
-        let command = command.innermost();
         match command {
             // The holder of a task id is in the node group that the request names.
             Command::Submit(submit) => {
                 let replaces = || submit.jobs.iter().any(|job| job.on_conflict == OnConflict::Replace);
                 !self.scope.kinds.is_empty() || replaces()
             }
-            Command::Update(_) | Command::ApplyJobs(_) | Command::TriggerWith(_) | Command::Signal(_) => true,
+            Command::Update(_) | Command::ApplyJobs(_) | Command::Signal(_) => true,
+            Command::Trigger(it) => it.overrides.is_some() || !self.scope.is_all(),
             Command::PruneJobs(_) | Command::ChangeScheduleSet(_) | commands_with!(scope, Target) => {
-                !self.scope.is_all()
-                    || matches!(
-                        command,
-                        Command::Retry(_) | Command::RetrySteps(_) | Command::RetryFromStart(_)
-                    )
+                !self.scope.is_all() || matches!(command, Command::Retry(_))
             }
             commands_with!(scope, No) => false,
         }
@@ -67,7 +63,6 @@ impl Guard {
     /// # Errors
     /// Fails if the disk fails.
     pub fn check_state(&self, rows: &Rows<'_>, command: &Command) -> Result<Option<Rejection>, BaseError> {
-        let command = command.innermost();
         let rejection = match self.check_named_jobs(rows, command)? {
             None if rows.meta().feature_level >= COMPOSITION => self.check_detours(rows, command)?,
             rejection => rejection,
@@ -84,8 +79,11 @@ impl Guard {
                 self.check_target(rows, &update.job, |job| self.check_update(rows, job, update))?
             }
             // Overriding the input of a script is the same as submitting a script. Steps inherit the input.
-            Command::TriggerWith(it) => self.check_target(rows, &it.operation.job, |job| {
-                Ok(self.check_kind(&job.kind).or_else(|| self.check_steps(job)))
+            Command::Trigger(it) => self.check_target(rows, &it.operation.job, |job| {
+                Ok(it
+                    .overrides
+                    .as_ref()
+                    .and_then(|_| self.check_kind(&job.kind).or_else(|| self.check_steps(job))))
             })?,
             // A signal is input too, and can become the payload of a step.
             Command::Signal(signal) => self.check_target(rows, &signal.job, |job| {
@@ -252,7 +250,7 @@ fn unless_retried(
     rejection: Option<Rejection>,
 ) -> Result<Option<Rejection>, BaseError> {
     let Some(rejection) = rejection else { return Ok(None) };
-    let first_reply = command.request_key().map(|key| rows.first_reply(&key)).transpose()?.flatten();
+    let first_reply = command.request_key().map(|key| rows.first_reply(key)).transpose()?.flatten();
     Ok(first_reply.is_none().then_some(rejection))
 }
 

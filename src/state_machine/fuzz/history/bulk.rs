@@ -3,30 +3,33 @@
 use raftsman_domain::{Actor, JobId, Principal, RequestId, Scope, Timestamp};
 
 use super::{KnownIds, group, job, task};
-use crate::Command;
 use crate::fuzz::Source;
-use crate::schema::command::bulk::{CancelJobs, InBulk};
-use crate::schema::command::task_holder::{IfHolder, TaskHolder};
-use crate::schema::command::{Audited, Cancel, CancelWaiting, JobRef, RequestKey, Submit};
-use crate::schema::outbox::{ConfirmOutbox, FromOutbox, OutboxRowId};
+use crate::schema::command::TaskHolder;
+use crate::schema::command::{Cancel, CancelWaiting, JobRef, RequestKey, Submit};
+use crate::schema::command::{CancelJobs, Precondition};
+use crate::schema::outbox::{ConfirmOutbox, OutboxRowId, OutboxRows};
+use crate::{Command, Envelope};
 
 impl KnownIds {
-    pub(super) fn bulk_command(&self, source: &mut Source<'_>, at: u64) -> Command {
+    pub(super) fn bulk_command(&self, source: &mut Source<'_>, at: u64) -> Envelope {
         let reason = String::new();
         let inner = match source.byte() % 8 {
-            6 | 7 => return outbox_command(source, at),
+            6 | 7 => return outbox_command(source, at).into(),
             5 => {
-                return Command::Reject(Cancel {
+                return Command::Cancel(Cancel {
                     request: self.request(source),
                     job: self.job_ref(source),
                     reason,
-                });
+                    rejects_approval: true,
+                })
+                .into();
             }
             4 => return self.if_holder(source),
             0 => {
                 let (node_group, runs) = (group(source), self.some_runs(source));
                 let began = Timestamp::from_millis(at.saturating_sub(source.number()));
-                return Command::CancelWaiting(CancelWaiting { node_group, runs, began, next: None, reason });
+                return Command::CancelWaiting(CancelWaiting { node_group, runs, began, next: None, reason })
+                    .into();
             }
             1 => {
                 let choice = source.byte();
@@ -43,11 +46,10 @@ impl KnownIds {
         let request = RequestId::new(source.pick(&["b1", "b2", "r1"])).expect("the request id is valid");
         let who = if source.byte() < 240 { Principal::Owner } else { Principal::Anybody };
         let actor = Actor { who, from: String::new() };
-        let inner = Box::new(Command::InBulk(InBulk { request, inner: Box::new(inner) }));
-        Command::Audited(Audited { actor, inner })
+        Envelope::from(inner).in_bulk(request).with_actor(actor)
     }
 
-    fn if_holder(&self, source: &mut Source<'_>) -> Command {
+    fn if_holder(&self, source: &mut Source<'_>) -> Envelope {
         let job = source.known_or(&self.jobs, JobId::from_u64);
         let holder = match source.byte() % 4 {
             0 => TaskHolder::None,
@@ -55,12 +57,17 @@ impl KnownIds {
             2 => TaskHolder::Other(job),
             _ => TaskHolder::Schedule { job, is_executing: source.byte() < 128 },
         };
-        let inner = Box::new(Command::Cancel(Cancel {
+        let cancel = Command::Cancel(Cancel {
             request: self.request(source),
             job: JobRef::Id(job),
             reason: String::new(),
-        }));
-        Command::IfHolder(IfHolder { node_group: group(source), task_id: task(source), holder, inner })
+            rejects_approval: false,
+        });
+        Envelope::from(cancel).with_precondition(Precondition::TaskHolder(
+            group(source),
+            task(source),
+            holder,
+        ))
     }
 }
 
@@ -71,7 +78,7 @@ fn outbox_command(source: &mut Source<'_>, at: u64) -> Command {
         return Command::ConfirmOutbox(ConfirmOutbox { rows });
     }
     let jobs = rows.iter().map(|_| job(source, at).into()).collect();
-    let inner = Box::new(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
     let outbox = source.pick(&["shop", "bank"]).parse().expect("the name is valid");
-    Command::FromOutbox(FromOutbox { outbox, rows, inner })
+    let outbox = Some(Box::new(OutboxRows { outbox, rows }));
+    Command::Submit(Submit { outbox, ..Submit::new(RequestKey::None, jobs) })
 }

@@ -7,7 +7,7 @@ use raftsman_domain::{AlarmTarget, JobSet, RunOverrides, SecretParams};
 
 use super::{KnownIds, Source, group, job, task};
 use crate::Command;
-use crate::schema::command::{JobOperation, RaiseLevel, TriggerWith};
+use crate::schema::command::{JobOperation, RaiseLevel, Trigger};
 use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
 use crate::schema::level::NEWEST;
 use crate::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
@@ -33,7 +33,7 @@ impl KnownIds {
                 let operation =
                     JobOperation { request, job: self.job_ref(source), expected_revision: 0, reason };
                 let overrides = Arc::new(RunOverrides { params: params(source), ..RunOverrides::default() });
-                Command::TriggerWith(TriggerWith { operation, overrides })
+                Command::Trigger(Trigger { operation, overrides: Some(overrides) })
             }
             _ => {
                 let name =

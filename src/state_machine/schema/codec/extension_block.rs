@@ -16,9 +16,7 @@ use super::frame::{Sink, decode_within, expect_end, length, need, put_value};
 use super::{CodecError, TreeRow};
 use crate::schema::alarm::AlarmRow;
 use crate::schema::calendar::{CalendarRow, SetCalendar};
-use crate::schema::command::{
-    AlarmsNotified, Complete, Plan, SetLimits, Submit, TrackerOnline, TrackerOnlineWith, Update,
-};
+use crate::schema::command::{AlarmsNotified, Complete, Plan, SetLimits, Submit, TrackerOnline, Update};
 use crate::schema::finished_index::FinishedRow;
 use crate::schema::gate::{GateKeyRow, GateRow};
 use crate::schema::job_set::{ApplyJobs, SetMemberRow};
@@ -74,12 +72,6 @@ pub(super) fn take<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], CodecError> {
     let (block, after) = rest.split_at(length);
     *rest = after;
     Ok(block)
-}
-
-/// Returns the tag of the first frame in `bytes`, skipping its extension block if it has one.
-pub(super) fn frame_tag(mut bytes: &[u8]) -> Result<Option<u8>, CodecError> {
-    take(&mut bytes)?;
-    Ok(bytes.first().copied())
 }
 
 /// Sets the extensions of a value that was decoded from the frame with this tag.
@@ -250,16 +242,6 @@ with_one_extension!(ActiveRun, AlarmRow, FinishedRow, GateKeyRow, GroupRow, Hist
 with_one_extension!(AlarmsNotified, CalendarRow, GateRow, RunSummaryRow, SetCalendar, SetMemberRow);
 
 with_one_extension!(Hold, TrackerOnline, TrackerRow);
-
-impl Extended for TrackerOnlineWith {
-    fn visit(&self, visitor: &mut impl Visitor) {
-        self.online.visit(visitor);
-    }
-
-    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
-        self.online.fill(block)
-    }
-}
 
 impl Extended for TreeRow {
     fn visit(&self, visitor: &mut impl Visitor) {
@@ -447,7 +429,7 @@ mod tests {
 
     #[test]
     fn a_block_before_a_frame_without_extensions_is_an_error() {
-        let bytes = [&[255, 1, 0, 0, 0, 0][..], &encode_command(&Command::Tick)].concat();
+        let bytes = [&[255, 1, 0, 0, 0, 0][..], &encode_command(&Command::Tick.into())].concat();
         assert_eq!(decode_command(bytes.into()), Err(CodecError::Trailing(1)));
     }
 }

@@ -10,8 +10,10 @@
 //! `flatten`, `skip_serializing_if`).
 
 mod commands;
+mod envelope;
 mod extension_block;
 mod frame;
+mod tags;
 
 use std::sync::Arc;
 
@@ -21,8 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use super::alarm::AlarmRow;
 use super::checkpoint::{CheckpointRow, SignalRow, StoreRow};
-use super::command::{Command, LogEntry};
-use super::command_table::CommandKind;
+use super::command::{Envelope, LogEntry};
 use super::extension::FinishedExtension;
 use super::finished_index::FinishedRow;
 use super::key::tag;
@@ -33,7 +34,7 @@ use super::row::{
     PeriodicRow, Row,
 };
 use super::workflow::{ChildRow, WorkflowRow};
-use commands::{put_command, take_command};
+use envelope::{put_envelope, take_envelope};
 use extension_block::put_extended;
 use frame::{ByteCount, Frame, HEADER_BYTES, VERSION, expect_end, need, put_frame, put_frame_v2};
 
@@ -105,8 +106,8 @@ pub fn encode_entry(entry: &LogEntry) -> Bytes {
     out.put_u32_le(
         u32::try_from(entry.commands.len()).expect("admission keeps an entry far below 2^32 commands"),
     );
-    for command in &entry.commands {
-        put_command(&mut out, command);
+    for envelope in &entry.commands {
+        put_envelope(&mut out, envelope);
     }
     out.freeze()
 }
@@ -133,22 +134,22 @@ pub fn decode_entry(bytes: Bytes) -> Result<LogEntry, CodecError> {
     }
     let mut commands = Vec::with_capacity(count.min(rest.len() / HEADER_BYTES));
     for _ in 0..count {
-        commands.push(take_command(&mut rest, &bytes)?);
+        commands.push(take_envelope(&mut rest, &bytes)?);
     }
     expect_end(rest).map(|()| LogEntry { at, commands })
 }
 
-/// Encodes one command, for forwarding to the leader.
-pub fn encode_command(command: &Command) -> Bytes {
+/// Encodes one command with its envelope, for forwarding to the leader.
+pub fn encode_command(envelope: &Envelope) -> Bytes {
     let mut out = BytesMut::with_capacity(256);
-    put_command(&mut out, command);
+    put_envelope(&mut out, envelope);
     out.freeze()
 }
 
 /// The length of [`encode_command`]'s result, computed without copying payloads.
-pub fn encoded_len(command: &Command) -> usize {
+pub fn encoded_len(envelope: &Envelope) -> usize {
     let mut count = ByteCount(0);
-    put_command(&mut count, command);
+    put_envelope(&mut count, envelope);
     count.0
 }
 
@@ -156,20 +157,13 @@ pub fn encoded_len(command: &Command) -> usize {
 ///
 /// # Errors
 /// Fails unless the bytes are exactly one command that this version knows.
-pub fn decode_command(bytes: Bytes) -> Result<Command, CodecError> {
+pub fn decode_command(bytes: Bytes) -> Result<Envelope, CodecError> {
     let mut rest = &bytes[..];
-    let command = take_command(&mut rest, &bytes)?;
-    expect_end(rest).map(|()| command)
+    let envelope = take_envelope(&mut rest, &bytes)?;
+    expect_end(rest).map(|()| envelope)
 }
 
-/// Encodes the caller of a forwarded command.
-pub fn encode_actor(actor: &Actor) -> Bytes {
-    let mut out = BytesMut::with_capacity(64);
-    put_frame(&mut out, CommandKind::Audited as u8, actor, &[]);
-    out.freeze()
-}
-
-/// Decodes the caller of a forwarded command.
+/// Decodes the caller that a JobTracker of 0.2.0 sends beside a forwarded command.
 ///
 /// # Errors
 /// Fails unless the bytes are exactly one actor.

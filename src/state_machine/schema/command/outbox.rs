@@ -1,8 +1,8 @@
 //! The record of the outbox rows that have become jobs, which makes each row exactly one submit.
 //!
 //! ```text
-//! unknown --FromOutbox--> Submitted --ConfirmOutbox--> Deleted --Expire, after request_window--> unknown
-//!                             ^---------FromOutbox--------'
+//! unknown ----Submit----> Submitted --ConfirmOutbox--> Deleted --Expire, after request_window--> unknown
+//!                             ^-----------Submit----------'
 //! ```
 //!
 //! The id of a submitted row never expires, because the row may be in its table for as long as the database is unreachable.
@@ -11,8 +11,6 @@ use std::fmt;
 
 use raftsman_domain::{OutboxName, Timestamp};
 use serde::{Deserialize, Serialize};
-
-use super::Command;
 
 /// Identifies a row among all outboxes. Neither part is enough: a restored database uses sequence numbers again, and an
 /// application may overwrite the random id with a constant. The sequence number is first, so that new keys are adjacent.
@@ -57,14 +55,12 @@ impl OutboxRowState {
     }
 }
 
-/// Submits the jobs of outbox rows, except those whose rows are already recorded.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FromOutbox {
+/// The outbox rows of a `Submit`. The job of a row that is already recorded is left out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutboxRows {
     pub outbox: OutboxName,
     /// The row of each job.
     pub rows: Vec<OutboxRowId>,
-    /// A `Submit` without a request key or rejected positions.
-    pub inner: Box<Command>,
 }
 
 /// Records that the database has deleted these rows.

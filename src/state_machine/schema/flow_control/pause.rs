@@ -5,7 +5,6 @@
 use raftsman_domain::{NodeGroup, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::schema::command::{JobOperation, PauseQueue};
 use crate::schema::extension::HoldExtension;
 use crate::schema::row::Hold;
 
@@ -23,21 +22,6 @@ pub enum ClusterPause {
 
 impl ClusterPause {
     pub const ALL: [ClusterPause; 2] = [ClusterPause::Groups, ClusterPause::Alarms];
-}
-
-/// Pauses a node group until a time.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PauseQueueUntil {
-    pub pause: PauseQueue,
-    pub until: Timestamp,
-}
-
-/// Suspends a job with the name that the caller gave for itself, and possibly with an end.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SuspendWith {
-    pub operation: JobOperation,
-    pub by: String,
-    pub until: Option<Timestamp>,
 }
 
 /// Pauses all node groups, or silences all alarms.

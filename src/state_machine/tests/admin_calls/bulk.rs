@@ -8,17 +8,15 @@ use raftsman_domain::{
 use super::every_second;
 use crate::fixture::Fixture;
 use crate::schema::audit::{AuditEvent, AuditedJob, BulkSummary, JobAuditEvent};
-use crate::schema::codec::{
-    decode_command, decode_reply, decode_row, encode_command, encode_reply, encode_row,
-};
-use crate::schema::command::bulk::{CancelJobs, InBulk};
-use crate::schema::command::{Audited, Fingerprint, RequestKey, SetLimits};
+use crate::schema::codec::{decode_reply, decode_row, encode_reply, encode_row};
+use crate::schema::command::CancelJobs;
+use crate::schema::command::{Fingerprint, RequestKey, SetLimits};
 use crate::schema::level::V0_1_3;
 use crate::schema::limits::Limits;
 use crate::schema::row::Row;
-use crate::tests::helpers::{cancel, group, operation, plain_job};
+use crate::tests::helpers::{cancel, group, operation, plain_job, round_trip};
 use crate::tests::workflows::{job, step};
-use crate::{AuditFilter, Command, Key, Reply};
+use crate::{AuditFilter, Command, Envelope, Key, Reply};
 
 fn cancel_jobs(jobs: &[JobId]) -> CancelJobs {
     CancelJobs {
@@ -29,15 +27,12 @@ fn cancel_jobs(jobs: &[JobId]) -> CancelJobs {
     }
 }
 
-fn audited(command: Command) -> Command {
-    Command::Audited(Audited {
-        actor: Actor { who: Principal::Owner, from: String::new() },
-        inner: Box::new(command),
-    })
+fn audited(command: impl Into<Envelope>) -> Envelope {
+    command.into().with_actor(Actor { who: Principal::Owner, from: String::new() })
 }
 
-fn in_bulk(request: &str, command: Command) -> Command {
-    audited(Command::InBulk(InBulk { request: request.parse().unwrap(), inner: Box::new(command) }))
+fn in_bulk(request: &str, command: Command) -> Envelope {
+    audited(Envelope::from(command).in_bulk(request.parse().unwrap()))
 }
 
 impl Fixture {
@@ -88,7 +83,7 @@ fn jobs_in_every_state() -> (Fixture, Vec<JobId>, Vec<JobId>) {
     let plain =
         [plain_job("ready"), JobSpec { schedule: later, ..plain_job("delayed") }, plain_job("suspended")];
     let plain = plain.map(|spec| it.submit(spec).job);
-    it.run(Command::Suspend(operation(plain[2])));
+    it.run(Command::suspend(operation(plain[2])));
     (it, others.iter().map(|run| run.job).collect(), plain.to_vec())
 }
 
@@ -176,10 +171,9 @@ fn commands_and_rows_have_their_released_bytes() {
     let request = RequestKey::Id { id: "r".parse().unwrap(), fingerprint: Fingerprint::default() };
     let command = in_bulk("b", Command::CancelJobs(CancelJobs { request, ..cancel_jobs(&jobs) }));
     assert_eq!(command.level(), V0_1_3);
-    assert_eq!(decode_command(encode_command(&command)).as_ref(), Ok(&command));
     let reply = it.run(command.clone());
     assert_eq!(decode_reply(encode_reply(&reply)).as_ref(), Ok(&reply));
-    let mut bytes = vec![encode_command(&command), encode_reply(&reply)];
+    let mut bytes = vec![round_trip(&command), encode_reply(&reply)];
     let mut events = Vec::new();
     for (_, row) in it.rows().into_iter().filter(|(key, _)| matches!(key, Key::Audit(_) | Key::Request(_))) {
         assert_eq!(decode_row(encode_row(&row)).as_ref(), Ok(&row));
@@ -203,5 +197,4 @@ fn commands_and_rows_have_their_released_bytes() {
         27011900000000000000fc40420f00010010fc00001000057472616465026630000000
     "#]]
     .assert_eq(&bytes.iter().map(|bytes| format!("{bytes:x}\n")).collect::<String>());
-    assert!(decode_command(encode_command(&in_bulk("b", command))).is_err(), "wrappers do not nest");
 }

@@ -11,19 +11,15 @@ use super::{every_second, retry};
 use crate::fixture::Fixture;
 use crate::schema::audit::{AuditEvent, GroupAuditEvent};
 use crate::schema::checkpoint::{CheckpointOperation, WriteCheckpoint};
-use crate::schema::codec::{
-    decode_command, decode_reply, decode_row, encode_command, encode_reply, encode_row,
-};
-use crate::schema::command::{
-    Audited, CancelWaiting, Deduplicated, Fingerprint, RequestKey, Submit, SweepCursor,
-};
+use crate::schema::codec::{decode_reply, decode_row, encode_reply, encode_row};
+use crate::schema::command::{CancelWaiting, Fingerprint, RequestKey, Submit, SweepCursor};
 use crate::schema::level::V0_1_3;
 use crate::schema::limits::CANCEL_WAITING_MAX;
 use crate::schema::reply::SweepReply;
 use crate::schema::row::{FinalState, LoggedOperation, RequestRow, Row, StoredReply};
-use crate::tests::helpers::{group, operation, plain_job};
+use crate::tests::helpers::{group, operation, plain_job, round_trip};
 use crate::tests::workflows::{job, step};
-use crate::{Command, LogEvent, Reply};
+use crate::{Command, Envelope, LogEvent, Reply};
 
 impl Fixture {
     fn select(&self, from: Option<SweepCursor>) -> CancelWaiting {
@@ -43,7 +39,7 @@ impl Fixture {
 
     fn submit_many(&mut self, jobs: impl Iterator<Item = JobSpec>) {
         let jobs = jobs.map(Arc::new).collect();
-        self.run(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
+        self.run(Command::Submit(Submit::new(RequestKey::None, jobs)));
     }
 }
 
@@ -76,7 +72,7 @@ fn only_one_shot_jobs_that_never_started_are_cancelled() {
     it.run(retry(failed));
     it.submit(every_second("schedule"));
     let on_demand = it.submit(plain_job("on demand").into_on_demand());
-    it.run(Command::Trigger(operation(on_demand.job)));
+    it.run(Command::trigger(operation(on_demand.job)));
     it.submit(workflow("begun"));
     it.submit(JobSpec { node_group: "other".parse().unwrap(), ..plain_job("elsewhere") });
     it.wait(0);
@@ -92,7 +88,7 @@ fn only_one_shot_jobs_that_never_started_are_cancelled() {
         plain_job("suspended"),
     ]
     .map(|spec| it.submit(spec));
-    it.run(Command::Suspend(operation(cancelled[3].job)));
+    it.run(Command::suspend(operation(cancelled[3].job)));
     let batch = it.select(None);
     assert_eq!(batch.runs, cancelled);
 
@@ -154,10 +150,10 @@ fn sweep_has_bounded_batches_with_one_audit_record_each_and_ends_at_its_first_re
     let mut it = Fixture::new().checked_at_the_end();
     it.submit_many((0..CANCEL_WAITING_MAX + 3).map(|number| plain_job(&format!("old {number}"))));
     let call = |it: &mut Fixture, id: &str, from| {
-        let inner = Box::new(Command::CancelWaiting(it.select(from)));
-        let once = Deduplicated { id: id.parse().unwrap(), fingerprint: Fingerprint::default(), inner };
+        let request = RequestKey::Id { id: id.parse().unwrap(), fingerprint: Fingerprint::default() };
+        let once = Envelope::from(Command::CancelWaiting(it.select(from))).with_request(request);
         let actor = Actor { who: Principal::Owner, from: String::new() };
-        let reply = it.run(Command::Audited(Audited { actor, inner: Box::new(Command::Deduplicated(once)) }));
+        let reply = it.run(once.with_actor(actor));
         let Reply::Swept(swept) = reply.original() else { panic!("{reply:?}") };
         *swept
     };
@@ -188,16 +184,15 @@ fn command_and_reply_have_their_released_bytes() {
     let stored =
         RequestRow { at: began, fingerprint: Fingerprint::default(), reply: StoredReply::Swept(swept) };
     let row = Row::Request(Box::new(stored));
-    let bytes = [encode_command(&command), encode_reply(&Reply::Swept(swept)), encode_row(&row)];
+    let bytes = [round_trip(&command), encode_reply(&Reply::Swept(swept)), encode_row(&row)];
     expect![[r#"
         82011d0000000000000005747261646501fc00004000010501fc0000400001fc00009000050172
         82010e000000000000000101fc0000400001fc0000900005
         0f01110000000000000005000d0101fc0000400001fc0000900005
     "#]]
     .assert_eq(&bytes.iter().map(|bytes| format!("{bytes:x}\n")).collect::<String>());
-    let [of_command, of_reply, of_row] = bytes;
+    let [_, of_reply, of_row] = bytes;
     assert_eq!(command.level(), V0_1_3);
-    assert_eq!(decode_command(of_command), Ok(command));
     assert_eq!(decode_reply(of_reply), Ok(Reply::Swept(swept)));
     assert_eq!(decode_row(of_row), Ok(row));
 }

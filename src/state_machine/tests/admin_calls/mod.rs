@@ -10,7 +10,7 @@ use raftsman_domain::{JobSpec, Millis, RepeatSchedule, RunId, Schedule};
 
 use super::helpers::plain_job;
 use crate::Command;
-use crate::schema::command::{RequestKey, Retry, RetryTarget};
+use crate::schema::command::{RequestKey, Retry, RetryFrom, RetryTarget};
 
 /// A schedule whose runs may overlap.
 fn every_second(task: &str) -> JobSpec {
@@ -20,5 +20,10 @@ fn every_second(task: &str) -> JobSpec {
 }
 
 fn retry(run: RunId) -> Command {
-    Command::Retry(Retry { request: RequestKey::None, target: RetryTarget::Run(run), reason: String::new() })
+    Command::Retry(Retry {
+        request: RequestKey::None,
+        target: RetryTarget::Run(run),
+        reason: String::new(),
+        from: RetryFrom::Failure,
+    })
 }

@@ -4,15 +4,13 @@ use expect_test::expect;
 use raftsman_domain::{JobId, JobSpec, Millis, NodeGroup, RepeatSchedule, RunId, Schedule, Step, Timestamp};
 
 use crate::fixture::Fixture;
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
-use crate::schema::command::{PauseQueue, ResumeQueue};
+use crate::schema::codec::{decode_row, encode_row};
+use crate::schema::command::{PauseQueue, ResumeQueue, Suspend};
 use crate::schema::level::V0_1_3;
-use crate::schema::pause::{
-    ClusterPause, PauseCluster, PauseQueueUntil, RESUMED_GROUPS_MAX, ResumeCluster, SuspendWith,
-};
+use crate::schema::pause::{ClusterPause, PauseCluster, RESUMED_GROUPS_MAX, ResumeCluster};
 use crate::schema::reply::OperationReply;
 use crate::schema::row::{FinalState, Hold, Row, SkipReason};
-use crate::tests::helpers::{cancel, group, operation, plain_job};
+use crate::tests::helpers::{cancel, group, operation, plain_job, round_trip};
 use crate::tests::restore::restored;
 use crate::tests::workflows::{job, step};
 use crate::{Command, Key, MissedPolicy, Reply};
@@ -24,14 +22,14 @@ impl Fixture {
 
     pub(in crate::tests) fn suspend_for(&mut self, job: JobId, seconds: u64) -> Reply {
         let (operation, until) = (operation(job), Some(self.after(seconds)));
-        self.run(Command::SuspendWith(Box::new(SuspendWith { operation, by: "ann".into(), until })))
+        self.run(Command::Suspend(Suspend { operation, by: "ann".into(), until }))
     }
 
     /// Returns whether the pause has changed.
     fn pause_group(&mut self, by: &str, seconds: Option<u64>) -> bool {
-        let pause = PauseQueue { node_group: group(), by: by.into(), reason: String::new() };
+        let pause = PauseQueue { node_group: group(), by: by.into(), reason: String::new(), until: None };
         let command = match seconds {
-            Some(seconds) => Command::PauseQueueUntil(PauseQueueUntil { pause, until: self.after(seconds) }),
+            Some(seconds) => Command::PauseQueue(PauseQueue { until: Some(self.after(seconds)), ..pause }),
             None => Command::PauseQueue(pause),
         };
         self.run(command) == Reply::Changed(true)
@@ -134,14 +132,14 @@ fn timer_lifts_neither_an_approval_nor_a_suspension_without_an_end() {
     let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![Step { approval: true, ..step("pay", &[]) }]));
     let (approval, manual) = (it.first_child(root, 0), it.submit(plain_job("manual")).job);
-    it.run(Command::Suspend(operation(manual)));
+    it.run(Command::suspend(operation(manual)));
     for job in [approval, manual] {
         assert_eq!(it.suspend_for(job, 1), Reply::Operation(OperationReply::AlreadySuspended(job)));
     }
     let later = it.submit(plain_job("later")).job;
     it.suspend_for(later, 1);
     assert_eq!(
-        it.run(Command::Suspend(operation(later))),
+        it.run(Command::suspend(operation(later))),
         Reply::Operation(OperationReply::Suspended(later))
     );
     it.suspend_for(root.job, 1);
@@ -187,7 +185,7 @@ fn restore_holds_the_work_that_the_timer_of_the_old_cluster_has_released() {
 fn earlier_level_stores_no_details() {
     let mut it = Fixture::with_tracker_at(V0_1_3 - 1);
     let job = it.submit(plain_job("payout")).job;
-    it.run(Command::Suspend(operation(job)));
+    it.run(Command::suspend(operation(job)));
     assert_eq!(it.get(&Key::Suspension(job)), None);
     it.raise_level(V0_1_3);
     it.suspend_for(job, 1);
@@ -199,14 +197,10 @@ fn earlier_level_stores_no_details() {
 fn commands_and_rows_have_their_released_bytes() {
     let (until, by, reason) = (Timestamp::from_millis(9), || "b".to_owned(), || "r".to_owned());
     let (job, scope) = ("4.0".parse().unwrap(), ClusterPause::Alarms);
-    let pause = PauseQueue { node_group: group(), by: by(), reason: reason() };
+    let pause = PauseQueue { node_group: group(), by: by(), reason: reason(), until: None };
     let commands = [
-        Command::PauseQueueUntil(PauseQueueUntil { pause, until }),
-        Command::SuspendWith(Box::new(SuspendWith {
-            operation: operation(job),
-            by: by(),
-            until: Some(until),
-        })),
+        Command::PauseQueue(PauseQueue { until: Some(until), ..pause }),
+        Command::Suspend(Suspend { operation: operation(job), by: by(), until: Some(until) }),
         Command::PauseCluster(PauseCluster { scope, by: by(), reason: reason(), until: Some(until) }),
         Command::ResumeCluster(ResumeCluster { scope, by: by() }),
     ];
@@ -214,7 +208,7 @@ fn commands_and_rows_have_their_released_bytes() {
     hold.extension.resumed_groups.insert(group());
     let row = Row::Paused(Box::new(hold));
     let keys = [Key::ClusterPause(scope), Key::Suspension(job)].map(|key| key.to_bytes().into());
-    let bytes = commands.iter().map(encode_command).chain([encode_row(&row)]).chain(keys);
+    let bytes = commands.iter().map(round_trip).chain([encode_row(&row)]).chain(keys);
     expect![[r#"
         96010b000000000000000574726164650162017209
         97010d000000000000000000fc00004000000001620109
@@ -228,6 +222,5 @@ fn commands_and_rows_have_their_released_bytes() {
     assert_eq!(decode_row(encode_row(&row)), Ok(row));
     for command in commands {
         assert_eq!(command.level(), V0_1_3);
-        assert_eq!(decode_command(encode_command(&command)), Ok(command));
     }
 }

@@ -14,13 +14,13 @@ use super::{
     client, execution, fingerprint, group, identity, job, kind, level, limits, offline_reason, outcome,
     reclaim_reason, request_id, run, session, task, text, timestamp,
 };
+use crate::Envelope;
 use crate::schema::command::{
-    AckFeedback, Audited, BizLog, Cancel, ClientOpen, Command, Complete, Completion, Deduplicated,
-    DeleteGroup, Dispatch, DispatchOnly, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed,
-    FeedbackFailure, FeedbackRetry, FeedbackSelector, JobIdRange, JobOperation, JobPlan, JobRef, LogEntry,
-    PauseQueue, Plan, Purge, PurgedTaskKeys, RaiseLevel, Reclaim, RequestKey, ResumeQueue, Retry,
-    RetryTarget, Return, RunClass, SetLimits, SetSlots, SkippedRange, Submit, Terminate, TrackerOffline,
-    TrackerOnline, Undrain, Update,
+    AckFeedback, BizLog, Cancel, ClientOpen, Command, Complete, Completion, DeleteGroup, Dispatch, Drain,
+    ExecutionLines, FeedbackDrop, FeedbackFailed, FeedbackFailure, FeedbackRetry, FeedbackSelector,
+    JobIdRange, JobOperation, JobPlan, JobRef, LogEntry, PauseQueue, Plan, Purge, PurgedTaskKeys, RaiseLevel,
+    Reclaim, RequestKey, ResumeQueue, Retry, RetryFrom, RetryTarget, Return, RunClass, SetLimits, SetSlots,
+    SkippedRange, Submit, Terminate, TrackerOffline, TrackerOnline, Undrain, Update,
 };
 
 pub(super) fn request() -> BoxedStrategy<RequestKey> {
@@ -75,6 +75,7 @@ pub(super) fn online() -> BoxedStrategy<TrackerOnline> {
             kinds,
             held_executions,
             extension: Default::default(),
+            labels: None,
         })
         .boxed()
 }
@@ -116,7 +117,8 @@ fn flow_control_command() -> BoxedStrategy<Command> {
         (group(), text(), text()).prop_map(|(node_group, by, reason)| Command::PauseQueue(PauseQueue {
             node_group,
             by,
-            reason
+            reason,
+            until: None
         })),
         group().prop_map(|node_group| Command::ResumeQueue(ResumeQueue { node_group })),
         (group(), identity(), text(), text(), any::<bool>()).prop_map(
@@ -137,7 +139,7 @@ fn flow_control_command() -> BoxedStrategy<Command> {
     .boxed()
 }
 
-pub(in crate::tests) fn command() -> BoxedStrategy<Command> {
+pub(in crate::tests) fn command() -> BoxedStrategy<Envelope> {
     let retry_of =
         prop_oneof![run().prop_map(RetryTarget::Run), job_ref().prop_map(RetryTarget::LastDead)].boxed();
     let completion =
@@ -146,37 +148,45 @@ pub(in crate::tests) fn command() -> BoxedStrategy<Command> {
         });
     let requests = prop_oneof![
         identity().prop_map(|identity| Command::ClientOpen(ClientOpen { identity })),
-        (request(), vec(spec(), 0..3), vec(any::<u32>(), 0..3))
-            .prop_map(|(request, jobs, rejected)| Command::Submit(Submit { request, jobs, rejected })),
+        (request(), vec(spec(), 0..3), vec(any::<u32>(), 0..3)).prop_map(|(request, jobs, rejected)| {
+            Command::Submit(Submit { request, jobs, rejected, outbox: None })
+        }),
         (request(), job_ref(), text()).prop_map(|(request, job, reason)| Command::Cancel(Cancel {
             request,
             job,
-            reason
+            reason,
+            rejects_approval: false
         })),
         (request(), run(), text()).prop_map(|(request, run, reason)| Command::Terminate(Terminate {
             request,
             run,
-            reason
+            reason,
+            cleanup: false
         })),
         (request(), retry_of, text()).prop_map(|(request, source, reason)| Command::Retry(Retry {
             request,
             target: source,
-            reason
+            reason,
+            from: RetryFrom::Failure
         })),
-        on_job().prop_map(Command::Suspend),
+        on_job().prop_map(Command::suspend),
         on_job().prop_map(Command::Resume),
-        on_job().prop_map(Command::Trigger),
+        on_job().prop_map(Command::trigger),
         on_job().prop_map(Command::Delete),
         update().prop_map(Command::Update),
         online().prop_map(Command::TrackerOnline),
         (session(), offline_reason())
             .prop_map(|(session, reason)| Command::TrackerOffline(TrackerOffline { session, reason })),
-        (session(), any::<u32>())
-            .prop_map(|(session, runs_max)| Command::Dispatch(Dispatch { session, runs_max })),
+        (session(), any::<u32>()).prop_map(|(session, runs_max)| Command::Dispatch(Dispatch {
+            session,
+            runs_max,
+            only: None
+        })),
         (session(), any::<u32>(), prop_oneof![Just(RunClass::Ordinary), Just(RunClass::SuspectedPoison)])
-            .prop_map(|(session, runs_max, class)| Command::DispatchOnly(DispatchOnly {
-                dispatch: Dispatch { session, runs_max },
-                class
+            .prop_map(|(session, runs_max, class)| Command::Dispatch(Dispatch {
+                session,
+                runs_max,
+                only: Some(class)
             })),
     ];
     let rest = prop_oneof![
@@ -197,30 +207,33 @@ pub(in crate::tests) fn command() -> BoxedStrategy<Command> {
     ];
     let once =
         (request_id(), fingerprint(), flow_control_command()).prop_map(|(id, fingerprint, operation)| {
-            Command::Deduplicated(Deduplicated { id, fingerprint, inner: Box::new(operation) })
+            Envelope::from(operation).with_request(RequestKey::Id { id, fingerprint })
         });
     let operation = prop_oneof![
-        on_job().prop_map(Command::Suspend),
-        flow_control_command(),
+        bare(on_job().prop_map(Command::suspend)),
+        bare(flow_control_command()),
         once.clone(),
-        note().prop_map(Command::Note)
+        bare(note().prop_map(Command::Note))
     ];
-    let by = (actor(), operation)
-        .prop_map(|(actor, operation)| Command::Audited(Audited { actor, inner: Box::new(operation) }));
+    let by = (actor(), operation).prop_map(|(actor, operation)| operation.with_actor(actor));
     let level = any::<u32>().prop_map(|to| Command::RaiseLevel(RaiseLevel { to }));
     prop_oneof![
-        requests,
-        rest,
-        feedback_command(),
-        flow_control_command(),
-        alarm_command(),
+        bare(requests),
+        bare(rest),
+        bare(feedback_command()),
+        bare(flow_control_command()),
+        bare(alarm_command()),
         once,
-        level,
-        set_token(),
+        bare(level),
+        bare(set_token()),
         by,
-        purge_command()
+        bare(purge_command())
     ]
     .boxed()
+}
+
+pub(super) fn bare(command: impl Strategy<Value = Command> + 'static) -> BoxedStrategy<Envelope> {
+    command.prop_map(Envelope::from).boxed()
 }
 
 fn purge_command() -> BoxedStrategy<Command> {

@@ -8,15 +8,15 @@ use proptest::option;
 use proptest::prelude::*;
 use raftsman_domain::{AlarmRule, ContentType, JobSet, JobSpec, NotifyPolicy, Owner, RunOverrides, Tag};
 
+use super::commands::bare;
 use super::{
     active_run, actor, alarm_row, audit_row, duration, final_state, fingerprint, group, history_row, job,
     kind, name, on_job, patch, payload, reading, request, request_id, run, spec, subject, target, task, text,
     timestamp, update,
 };
+use crate::Envelope;
 use crate::schema::audit::{AuditEvent, AuditRow};
-use crate::schema::command::{
-    AlarmChange, AlarmState, Audited, Command, Deduplicated, Guarded, Submit, TriggerWith, Update,
-};
+use crate::schema::command::{AlarmChange, AlarmState, Command, RequestKey, Submit, Trigger, Update};
 use crate::schema::guard::Guard;
 use crate::schema::job_alarm::{AlarmJob, SetJobAlarms};
 use crate::schema::job_set::{
@@ -114,8 +114,8 @@ fn job_command() -> BoxedStrategy<Command> {
     );
     let prune = (request(), set(), text(), vec((group(), task()), 0..3))
         .prop_map(|(request, set, reason, tasks)| PruneJobs { request, set, reason, tasks });
-    let trigger =
-        (on_job(), overrides()).prop_map(|(operation, overrides)| TriggerWith { operation, overrides });
+    let trigger = (on_job(), overrides())
+        .prop_map(|(operation, overrides)| Trigger { operation, overrides: Some(overrides) });
     let details = (
         option::of(text()),
         option::of(option::of(owner())),
@@ -130,15 +130,15 @@ fn job_command() -> BoxedStrategy<Command> {
     prop_oneof![
         apply.prop_map(Command::ApplyJobs),
         prune.prop_map(Command::PruneJobs),
-        trigger.prop_map(Command::TriggerWith),
+        trigger.prop_map(Command::Trigger),
         update.prop_map(Command::Update),
     ]
     .boxed()
 }
 
-pub(in crate::tests) fn command() -> BoxedStrategy<Command> {
+pub(in crate::tests) fn command() -> BoxedStrategy<Envelope> {
     let submit = (request(), vec(described_spec(), 0..3))
-        .prop_map(|(request, jobs)| Command::Submit(Submit { request, jobs, rejected: Vec::new() }));
+        .prop_map(|(request, jobs)| Command::Submit(Submit::new(request, jobs)));
     let set_target = (target(), option::of(target_row()))
         .prop_map(|(name, target)| Command::SetTarget(SetTarget { name, target }))
         .boxed();
@@ -148,13 +148,12 @@ pub(in crate::tests) fn command() -> BoxedStrategy<Command> {
         .prop_map(|changes| Command::SetJobAlarms(SetJobAlarms { changes }));
     let deduplicated =
         (request_id(), fingerprint(), set_target.clone()).prop_map(|(id, fingerprint, inner)| {
-            Command::Deduplicated(Deduplicated { id, fingerprint, inner: Box::new(inner) })
+            Envelope::from(inner).with_request(RequestKey::Id { id, fingerprint })
         });
-    let guarded = job_command()
-        .prop_map(|inner| Command::Guarded(Guarded { guard: Guard::default(), inner: Box::new(inner) }));
-    let audited = (actor(), prop_oneof![deduplicated, guarded])
-        .prop_map(|(actor, inner)| Command::Audited(Audited { actor, inner: Box::new(inner) }));
-    prop_oneof![4 => job_command(), 1 => submit, 1 => set_target, 1 => alarms, 1 => audited].boxed()
+    let guarded = job_command().prop_map(|inner| Envelope::from(inner).with_guard(Guard::default()));
+    let audited =
+        (actor(), prop_oneof![deduplicated, guarded]).prop_map(|(actor, inner)| inner.with_actor(actor));
+    prop_oneof![4 => bare(job_command()), 1 => bare(submit), 1 => bare(set_target), 1 => bare(alarms), 1 => audited].boxed()
 }
 
 fn applied_jobs() -> BoxedStrategy<Vec<AppliedJob>> {

@@ -11,20 +11,20 @@ use raftsman_domain::{
     Workflow,
 };
 
+use super::commands::bare;
 use super::{
     active_run, actor, duration, execution, final_state, history_row, job, meta, online, payload, position,
     request, retry, run, spec, timestamp, update,
 };
+use crate::Envelope;
 use crate::schema::audit::{AuditEvent, AuditRow, AuditedJob};
-use crate::schema::command::{
-    Audited, Command, Guarded, Retry, RetryTarget, Submit, TrackerOnlineWith, Update,
-};
+use crate::schema::command::{Command, Retry, RetryFrom, RetryTarget, Submit, TrackerOnline, Update};
 use crate::schema::guard::Guard;
 use crate::schema::reply::{Rejection, Reply};
 use crate::schema::row::{ActiveState, OldSpecRow, Row};
 use crate::schema::workflow::{
-    ChildEnd, ChildLink, ChildRow, Emit, Halt, ItemBatch, ParentState, Resumption, RetrySteps, StagedOutput,
-    StepChoices, StepRow, StepState, TreeId, WorkflowId, WorkflowRow,
+    ChildEnd, ChildLink, ChildRow, Emit, Halt, ItemBatch, ParentState, Resumption, StagedOutput, StepChoices,
+    StepRow, StepState, TreeId, WorkflowId, WorkflowRow,
 };
 
 /// A name or a text. A workflow has dozens of them, so they come from a list, which is faster than a pattern.
@@ -159,26 +159,35 @@ fn workflow_update() -> BoxedStrategy<Update> {
         .boxed()
 }
 
-pub(in crate::tests) fn command() -> BoxedStrategy<Command> {
-    let submit = (request(), workflow_spec()).prop_map(|(request, job)| {
-        Command::Submit(Submit { request, jobs: vec![job], rejected: Vec::new() })
-    });
+pub(in crate::tests) fn command() -> BoxedStrategy<Envelope> {
+    let submit = (request(), workflow_spec())
+        .prop_map(|(request, job)| Command::Submit(Submit::new(request, vec![job])));
     let emit = (execution(), any::<u32>(), vec(item(), 0..3), option::of(workflow()))
         .prop_map(|(execution, first, items, steps)| Command::Emit(Emit { execution, first, items, steps }));
     let retry_steps = (request(), run(), word(), choices())
         .prop_map(|(request, run, reason, steps)| {
-            let retry = Retry { request, target: RetryTarget::Run(run), reason };
-            Command::RetrySteps(RetrySteps { retry, steps })
+            Command::Retry(Retry {
+                request,
+                target: RetryTarget::Run(run),
+                reason,
+                from: RetryFrom::Steps(steps),
+            })
         })
         .boxed();
-    let audited = (actor(), retry_steps.clone()).prop_map(|(actor, inner)| {
-        let guarded = Command::Guarded(Guarded { guard: Guard::default(), inner: Box::new(inner) });
-        Command::Audited(Audited { actor, inner: Box::new(guarded) })
+    let audited = (actor(), retry_steps.clone())
+        .prop_map(|(actor, inner)| Envelope::from(inner).with_guard(Guard::default()).with_actor(actor));
+    let labelled = (online(), labels()).prop_map(|(online, labels)| {
+        Command::TrackerOnline(TrackerOnline { labels: Some(labels), ..online })
     });
-    let labelled = (online(), labels())
-        .prop_map(|(online, labels)| Command::TrackerOnlineWith(TrackerOnlineWith { online, labels }));
-    prop_oneof![submit, workflow_update().prop_map(Command::Update), emit, retry_steps, audited, labelled]
-        .boxed()
+    prop_oneof![
+        bare(submit),
+        bare(workflow_update().prop_map(Command::Update)),
+        bare(emit),
+        bare(retry_steps),
+        audited,
+        bare(labelled)
+    ]
+    .boxed()
 }
 
 pub(in crate::tests) fn reply() -> BoxedStrategy<Reply> {

@@ -51,7 +51,7 @@ fn misfires_and_suspensions_leave_the_count() {
     assert_eq!(execute(&mut it, 0), Some(0));
     it.wait(100_080);
     assert_eq!(execute(&mut it, 0), Some(1));
-    it.run(Command::Suspend(operation(job)));
+    it.run(Command::suspend(operation(job)));
     it.wait(1000);
     it.run(Command::Resume(operation(job)));
     it.wait(20);

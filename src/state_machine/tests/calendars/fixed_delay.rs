@@ -127,7 +127,7 @@ fn retries_outlast_the_interval_and_a_dead_run_starts_the_delay() {
 fn delay_begins_when_the_last_manual_run_has_ended() {
     let mut poller = Poller::after_first_run(every(60));
     for _ in 0..2 {
-        poller.it.run(Command::Trigger(operation(poller.job)));
+        poller.it.run(Command::trigger(operation(poller.job)));
     }
     for (start, end) in [(20, 100), (110, 300)] {
         let push = poller.start(start);
@@ -142,7 +142,7 @@ fn neither_a_manual_run_nor_a_new_interval_moves_the_first_occurrence() {
         let mut spec = delayed(RepeatSchedule { first, ..MINUTELY });
         spec.extension.start = start;
         let mut poller = Poller::new(spec.clone());
-        poller.it.run(Command::Trigger(operation(poller.job)));
+        poller.it.run(Command::trigger(operation(poller.job)));
         poller.execute(0, 10);
         spec.schedule =
             Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(7), first, count: None });
@@ -183,7 +183,7 @@ fn outage_misses_one_occurrence() {
 fn resume_skips_an_overdue_occurrence_and_restarts_the_delay() {
     let mut poller = Poller::new(every(60));
     let suspend_until = |poller: &mut Poller, seconds| {
-        poller.it.run(Command::Suspend(operation(poller.job)));
+        poller.it.run(Command::suspend(operation(poller.job)));
         assert!(poller.dispatch_at(seconds).is_empty());
         poller.it.run(Command::Resume(operation(poller.job)));
         poller.next()

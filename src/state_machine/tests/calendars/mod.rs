@@ -180,7 +180,7 @@ fn job_that_was_suspended_during_a_change_resumes_with_the_new_revision() {
     let mut it = fixture();
     let job = it.submit(cron_job()).job;
     it.run(plan(job, 1, 1000, &[1005, 1006], None));
-    it.run(Command::Suspend(operation(job)));
+    it.run(Command::suspend(operation(job)));
     it.now = at(1001);
     it.run(set(Some(1), None));
     assert_eq!(it.machine.tables().indexes().needs_plan().next(), None);
@@ -198,7 +198,7 @@ fn resume_during_the_delay_keeps_the_occurrence() {
     spec.extension.spread = Some(Millis::from_secs(86_400));
     let job = it.submit(spec).job;
     let due = it.machine.tables().periodic_row(job).unwrap().unwrap().due_at().unwrap();
-    it.run(Command::Suspend(operation(job)));
+    it.run(Command::suspend(operation(job)));
     it.now = due - Millis::from_secs(1);
     it.run(Command::Resume(operation(job)));
     it.wait(0);
@@ -260,7 +260,7 @@ fn delayed_occurrences_keep_their_times_when_the_schedule_changes() {
         }
         let (request, patch) = (RequestKey::None, Some(Box::new(JobPatch::restoring(&spec))));
         it.run(if is_replaced {
-            Command::Submit(Submit { request, jobs: vec![Arc::new(spec.clone())], rejected: Vec::new() })
+            Command::Submit(Submit::new(request, vec![Arc::new(spec.clone())]))
         } else {
             Command::Update(Update {
                 request,

@@ -11,12 +11,12 @@ use raftsman_domain::{
 use super::helpers::{cancel, group, operation, plain_job, terminate, update};
 use crate::fixture::Fixture;
 use crate::schema::codec::{decode_row, encode_row};
-use crate::schema::command::{Guarded, RequestKey, Submit, TrackerOnline, TriggerWith};
+use crate::schema::command::{RequestKey, Submit, TrackerOnline, Trigger};
 use crate::schema::guard::Guard;
 use crate::schema::reply::Rejection;
 use crate::schema::row::{FinalState, Row};
 use crate::schema::workflow::StepChoices;
-use crate::{Command, Key, MissedPolicy, Reply, Restore};
+use crate::{Command, Envelope, Key, MissedPolicy, Reply, Restore};
 
 fn handler_kind() -> Kind {
     Kind::new("plain.failed").unwrap()
@@ -71,6 +71,7 @@ impl Fixture {
             kinds: vec![handler_kind()],
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         }));
         let Reply::Online(session) = reply else { panic!("{reply:?}") };
         session
@@ -218,7 +219,7 @@ fn handler_gets_the_input_of_the_run_and_none_of_its_restrictions() {
     let mut it = Fixture::with_tracker();
     let (run, planned) = (it.submit(spec.clone()), it.now);
     let overrides = Arc::new(RunOverrides { payload: Some("upload 18".into()), ..RunOverrides::default() });
-    it.run(Command::TriggerWith(TriggerWith { operation: operation(run.job), overrides }));
+    it.run(Command::Trigger(Trigger { operation: operation(run.job), overrides: Some(overrides) }));
     it.wait(6);
 
     let task_id = format!("a~failed-{}-0", run.job);
@@ -289,6 +290,7 @@ fn late_success_of_a_lost_execution_cancels_its_handler() {
         kinds,
         held_executions,
         extension,
+        labels: None,
     };
     it.run(Command::TrackerOnline(online));
     it.submit(changed(|job| job.extension.at_most_once = true));
@@ -330,7 +332,7 @@ fn token_needs_the_kind_of_the_handler_to_name_it_or_to_choose_its_input() {
     naming.extension.failure_handler = Some(Some(handler_kind()));
     let jobs = vec![Arc::new(JobSpec { task_id: "c".parse().unwrap(), ..job() })];
     for command in [
-        Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }),
+        Command::Submit(Submit::new(RequestKey::None, jobs)),
         update(plain, naming),
         update(handled, JobPatch { payload: Some("mine".into()), ..JobPatch::default() }),
     ] {
@@ -339,7 +341,7 @@ fn token_needs_the_kind_of_the_handler_to_name_it_or_to_choose_its_input() {
             let guard = Guard { scope: Scope { groups: Vec::new(), kinds }, script_kinds: Vec::new() };
             let reply = match guard.check_request(&command) {
                 Some(rejection) => Reply::Rejected(rejection),
-                None => it.run(Command::Guarded(Guarded { guard, inner: Box::new(command.clone()) })),
+                None => it.run(Envelope::from(command.clone()).with_guard(guard)),
             };
             assert_eq!(!matches!(reply, Reply::Rejected(Rejection::OutOfScope(_))), is_allowed, "{reply:?}");
         }

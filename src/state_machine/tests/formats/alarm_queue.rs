@@ -6,11 +6,12 @@ use raftsman_domain::{AlarmId, AlarmRule, AlarmSeverity, Timestamp};
 use super::codec::key_line;
 use crate::schema::alarm::{AlarmReading, AlarmRow, AlarmTransition};
 use crate::schema::alarm_delivery::{AlarmOccasion, DeliveryState, Incident};
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
+use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::AlarmsNotified;
 use crate::schema::extension::GroupExtension;
 use crate::schema::level::HEALTH;
 use crate::schema::row::{GroupRow, Row};
+use crate::tests::helpers::round_trip;
 use crate::{Command, Key};
 
 #[test]
@@ -20,8 +21,7 @@ fn golden_bytes_are_unchanged() {
     command.extension.finished = vec![AlarmOccasion { rule, subject: "trade".parse().unwrap(), id }];
     let command = Command::AlarmsNotified(command);
     assert_eq!(command.level(), HEALTH);
-    assert_eq!(decode_command(encode_command(&command)).as_ref(), Ok(&command));
-    let mut text = format!("command {:x}\n    {command:?}\n", encode_command(&command));
+    let mut text = format!("command {:x}\n    {command:?}\n", round_trip(&command));
 
     let reading =
         AlarmReading { severity: AlarmSeverity::Warning, value: 2, threshold: 1, text: "late".into() };
@@ -49,6 +49,5 @@ fn incident_has_fixed_bytes_and_needs_level_17() {
     command.extension.grouped = vec![(occasion, Incident { id, cause: "c".into() })];
     let command = Command::AlarmsNotified(command);
     assert_eq!(command.level(), 17);
-    assert_eq!(encode_command(&command)[..15], [255, 10, 0, 0, 0, 2, 1, 1, 1, b'g', 7, 7, 1, b'c', 0]);
-    assert_eq!(decode_command(encode_command(&command)), Ok(command));
+    assert_eq!(round_trip(&command)[..15], [255, 10, 0, 0, 0, 2, 1, 1, 1, b'g', 7, 7, 1, b'c', 0]);
 }

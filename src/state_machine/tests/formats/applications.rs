@@ -6,12 +6,13 @@ use expect_test::expect_file;
 use raftsman_domain::{Actor, Millis, Principal, Role, Scope, Timestamp, TokenId};
 
 use crate::schema::audit::{AuditEvent, AuditRow, TokenAuditEvent};
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
+use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::job_set::{MemberExtension, SetMemberRow};
 use crate::schema::row::Row;
 use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};
 use crate::schema::token::{NewToken, SetToken, TokenExtension, TokenRow};
 use crate::tables::digest::Digest;
+use crate::tests::helpers::round_trip;
 use crate::{Command, Key};
 
 #[test]
@@ -20,9 +21,8 @@ fn commands_and_rows_have_their_released_bytes() {
     add_token(&mut commands, &mut rows);
     add_schedule_set(&mut commands, &mut rows);
     for command in commands {
-        assert_eq!(decode_command(encode_command(&command)).as_ref(), Ok(&command));
         assert_eq!(command.level(), 14);
-        writeln!(text, "{:x}\n    {command:?}", encode_command(&command)).unwrap();
+        writeln!(text, "{:x}\n    {command:?}", round_trip(&command)).unwrap();
     }
     for row in rows {
         assert_eq!(decode_row(encode_row(&row)).as_ref(), Ok(&row));

@@ -6,12 +6,12 @@ use expect_test::expect_file;
 use raftsman_domain::{JobId, JobPatch, Millis, RunId, Step, Timestamp, Workflow};
 
 use crate::Command;
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
+use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{JobRef, RequestKey, Submit, Update};
 use crate::schema::level::HEALTH;
 use crate::schema::row::Row;
 use crate::schema::workflow::{ChildExtension, ChildRow, Decision, Verdict, WorkflowExtension, WorkflowRow};
-use crate::tests::helpers::plain_job;
+use crate::tests::helpers::{plain_job, round_trip};
 
 fn decision(verdict: Verdict) -> Decision {
     Decision { verdict, by: "ann".into(), reason: "why".into(), at: Timestamp::from_millis(7) }
@@ -49,11 +49,7 @@ fn commands() -> [Command; 2] {
     (spec.extension.finish_within, patch.extension.finish_within) = (Some(Millis::new(9)), Some(None));
     let (job, patch) = (JobRef::Id(JobId::default()), Some(Box::new(patch)));
     [
-        Command::Submit(Submit {
-            request: RequestKey::None,
-            jobs: vec![Arc::new(spec)],
-            rejected: Vec::new(),
-        }),
+        Command::Submit(Submit::new(RequestKey::None, vec![Arc::new(spec)])),
         Command::Update(Update {
             request: RequestKey::None,
             job,
@@ -73,10 +69,9 @@ fn golden_bytes_are_unchanged() {
         assert_eq!(decode_row(bytes), Ok(row));
     }
     for command in commands() {
-        let bytes = encode_command(&command);
+        let bytes = round_trip(&command);
         text += &format!("command {bytes:x}\n    {command:?}\n");
         assert_eq!(command.level(), HEALTH);
-        assert_eq!(decode_command(bytes), Ok(command));
     }
     expect_file!["../../testdata/golden_approvals.txt"].assert_eq(&text);
 }

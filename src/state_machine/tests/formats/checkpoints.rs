@@ -8,11 +8,10 @@ use raftsman_domain::{Action, Millis, Timestamp};
 
 use crate::fixture::Fixture;
 use crate::schema::checkpoint::{CheckpointOperation as Operation, Signal, WriteCheckpoint};
-use crate::schema::codec::{
-    decode_command, decode_reply, decode_row, encode_command, encode_reply, encode_row,
-};
-use crate::schema::command::{JobRef, RequestKey, Retry, RetryTarget};
+use crate::schema::codec::{decode_reply, decode_row, encode_reply, encode_row};
+use crate::schema::command::{JobRef, RequestKey, Retry, RetryFrom, RetryTarget};
 use crate::schema::level::{CHECKPOINTS, WORKFLOWS};
+use crate::tests::helpers::round_trip;
 use crate::tests::workflows::{job, step};
 use crate::{Command, Key};
 
@@ -39,16 +38,18 @@ fn golden_bytes_are_unchanged() {
     let (request, job) = (RequestKey::None, JobRef::Id(run.job));
     let signal =
         Signal { request: request.clone(), job, number: Some(0), name: "other".into(), payload: "p".into() };
-    let retry = Retry { request, target: RetryTarget::Run(run), reason: String::new() };
+    let retry =
+        Retry { request, target: RetryTarget::Run(run), reason: String::new(), from: RetryFrom::Failure };
     let mut text = String::new();
-    for command in
-        writes.into_iter().chain([Command::Signal(Box::new(signal)), Command::RetryFromStart(retry)])
+    for command in writes
+        .into_iter()
+        .chain([Command::Signal(Box::new(signal)), Command::Retry(Retry { from: RetryFrom::Start, ..retry })])
     {
         let reply = it.run(command.clone());
-        let (bytes, reply_bytes) = (encode_command(&command), encode_reply(&reply));
+        let (bytes, reply_bytes) = (round_trip(&command), encode_reply(&reply));
         text += &format!("command {bytes:x}\n    {command:?}\nreply {reply_bytes:x}\n");
         assert_eq!(command.level(), CHECKPOINTS);
-        assert_eq!((decode_command(bytes), decode_reply(reply_bytes)), (Ok(command), Ok(reply)));
+        assert_eq!(decode_reply(reply_bytes), Ok(reply));
     }
     it.complete(&pushes[0], Action::ExecuteLater);
     it.lose_tracker();

@@ -20,10 +20,11 @@ use crate::schema::codec::{
     CodecError, decode_active_head, decode_command, decode_entry, decode_job_head, decode_reply, decode_row,
     decode_task_holder, encode_command, encode_entry, encode_reply, encode_row,
 };
-use crate::schema::command::Return;
+use crate::schema::command::{ResumeQueue, Return};
 use crate::schema::row::Row;
 use crate::tests::arbitrary;
-use crate::{Command, Key, Reply};
+use crate::tests::helpers::{group, operation};
+use crate::{Command, Envelope, Key, Reply};
 
 /// The number of values from which samples are chosen. It is large enough to include every nested variant.
 const CANDIDATES: usize = 4000;
@@ -51,7 +52,7 @@ fn golden_bytes_are_unchanged() {
 /// Returns the samples that a golden file has `recorded`, followed by samples of the features that it lacks.
 pub(super) fn samples(
     recorded: &str,
-    commands: BoxedStrategy<Command>,
+    commands: BoxedStrategy<Envelope>,
     replies: BoxedStrategy<Reply>,
     rows: BoxedStrategy<Row>,
 ) -> String {
@@ -194,8 +195,8 @@ proptest! {
 
     /// `request_key` asserts that it agrees with the command table.
     #[test]
-    fn a_command_that_needs_a_wrapper_has_no_key_of_its_own(command in arbitrary::command()) {
-        prop_assert!(command.request_key().is_none() || !command.is_deduplicated_by_wrapper());
+    fn a_command_whose_envelope_has_the_key_has_no_key_of_its_own(command in arbitrary::command()) {
+        prop_assert!(command.command.request_key().is_none() || !command.command.is_deduplicated_by_envelope());
     }
 
     #[test]
@@ -283,6 +284,48 @@ fn frame(tag: u8, body_bytes: u32, tail_bytes: u32, body: &[u8]) -> Bytes {
     [&[tag, 1][..], &body_bytes, &tail_bytes, body].concat().into()
 }
 
+/// Builds a wrapper frame from the encoded field of an envelope and the short frame that it surrounds.
+fn wrapper((tag, field): (u8, &[u8]), inner: &[u8]) -> Bytes {
+    let body = [field, &[u8::try_from(inner.len()).unwrap()], inner].concat();
+    frame(tag, u32::try_from(body.len()).unwrap(), 0, &body)
+}
+
+const ACTOR: (u8, &[u8]) = (46, &[1, 0]);
+const REQUEST_ID: (u8, &[u8]) = (44, &[1, b'r', 0]);
+const GUARD: (u8, &[u8]) = (55, &[0, 0, 0]);
+const BULK_REQUEST: (u8, &[u8]) = (180, &[1, b'b']);
+const PLANNED_RUN: (u8, &[u8]) = (90, &[0, 0]);
+const TASK_HOLDER: (u8, &[u8]) = (200, &[1, b'g', 1, b't', 0]);
+
+#[test]
+fn wrappers_nest_only_in_their_order() {
+    let on_job = operation(JobId::default());
+    let resume = Command::ResumeQueue(ResumeQueue { node_group: group() });
+    for (command, wrappers) in [
+        (Command::trigger(on_job.clone()), &[ACTOR, GUARD, BULK_REQUEST, PLANNED_RUN][..]),
+        (Command::Delete(on_job), &[ACTOR, GUARD, BULK_REQUEST, TASK_HOLDER]),
+        (resume, &[ACTOR, REQUEST_ID]),
+    ] {
+        let command = encode_command(&command.into());
+        for (outer_position, outer) in wrappers.iter().enumerate() {
+            for (inner_position, inner) in wrappers.iter().enumerate() {
+                let bytes = wrapper(*outer, &wrapper(*inner, &command));
+                let encoded_again = decode_command(bytes.clone()).ok().map(|it| encode_command(&it));
+                let expected = (outer_position < inner_position).then_some(bytes);
+                assert_eq!(encoded_again, expected, "{outer:?} around {inner:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn wrapper_around_a_command_that_cannot_have_it_is_an_error() {
+    let tick = encode_command(&Command::Tick.into());
+    for outer in [ACTOR, REQUEST_ID, PLANNED_RUN, TASK_HOLDER] {
+        assert!(matches!(decode_command(wrapper(outer, &tick)), Err(CodecError::Body { .. })), "{outer:?}");
+    }
+}
+
 #[test]
 fn huge_length_prefix_is_rejected_before_allocation() {
     let all = u32::MAX;
@@ -315,13 +358,13 @@ fn huge_length_prefix_is_rejected_before_allocation() {
 #[test]
 fn densely_encoded_command_round_trips() {
     let executions = vec![raftsman_domain::ExecutionId::default(); 2_500_000];
-    let command = Command::Return(Return { executions, started: false });
+    let command = Envelope::from(Command::Return(Return { executions, started: false }));
     assert!(decode_command(encode_command(&command)) == Ok(command));
 }
 
 #[test]
 fn unknown_versions_and_tags_are_reported() {
-    let mut newer = encode_command(&Command::Tick).to_vec();
+    let mut newer = encode_command(&Command::Tick.into()).to_vec();
     newer[1] = 2;
     assert_eq!(decode_command(newer.into()), Err(CodecError::Version(2)));
     assert_eq!(decode_command(frame(99, 0, 0, &[])), Err(CodecError::Tag(99)));

@@ -14,13 +14,14 @@ use raftsman_domain::{
 use super::codec::key_line;
 use crate::lifecycle::start;
 use crate::schema::calendar::{CalendarRow, SetCalendar};
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
+use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{JobPlan, JobRef, Plan, RequestKey, Submit, Update};
 use crate::schema::extension::{PeriodicExtension, PlanExtension};
 use crate::schema::gate::{ChangeGate, GateChange, GateKeyRow, GateRow, TokenBucket};
 use crate::schema::level::GATES;
 use crate::schema::row::{ActiveState, PeriodicRow, Recurrence, Row};
 use crate::schema::workflow::Emit;
+use crate::tests::helpers::round_trip;
 use crate::{Command, Key};
 
 const RATE: Rate = Rate { count: 7, period: Millis::new(1000), burst: Some(2) };
@@ -65,9 +66,7 @@ fn calendar() -> Arc<WorkCalendar> {
 }
 
 fn commands() -> Vec<Command> {
-    let submit = |spec| {
-        Command::Submit(Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: vec![] })
-    };
+    let submit = |spec| Command::Submit(Submit::new(RequestKey::None, vec![Arc::new(spec)]));
     let update = |patch| {
         let (request, job) = (RequestKey::None, JobRef::Id(RunId::default().job));
         Command::Update(Update {
@@ -199,10 +198,9 @@ fn rows() -> Vec<Row> {
 fn golden_bytes_are_unchanged_and_round_trip() {
     let mut text = String::new();
     for command in commands() {
-        let bytes = encode_command(&command);
+        let bytes = round_trip(&command);
         writeln!(text, "command {bytes:x}").unwrap();
         assert_eq!(command.level(), GATES, "{command:?}");
-        assert_eq!(decode_command(bytes), Ok(command));
     }
     for row in rows() {
         let bytes = encode_row(&row);

@@ -7,12 +7,13 @@ use raftsman_domain::{GateLimits, JobSet, JobSpec, Step, Timestamp, Workflow};
 
 use crate::query::job_set::work_hash;
 use crate::schema::calendar::{CalendarRow, SetCalendar, SetCalendarExtension};
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
+use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{Command, RequestKey};
 use crate::schema::gate::{ChangeGate, GateChange, GateRow};
 use crate::schema::job_set::{ApplyJobs, DefinitionExtension, JobDefinition, MemberExtension, SetMemberRow};
 use crate::schema::level::COMPOSITION;
 use crate::schema::row::Row;
+use crate::tests::helpers::round_trip;
 
 fn set() -> JobSet {
     "s".parse().unwrap()
@@ -64,8 +65,7 @@ fn commands_have_their_released_bytes() {
     ];
     let hex = |command: Command| {
         assert_eq!(command.level(), COMPOSITION);
-        assert_eq!(decode_command(encode_command(&command)).as_ref(), Ok(&command));
-        format!("{:x}\n", encode_command(&command))
+        format!("{:x}\n", round_trip(&command))
     };
     expect![[r#"
         ff1d0000000000000101036f6c6402010301016702646201020000000000000401003d016c0000000800000000017300000201740167016b186170706c69636174696f6e2f6f637465742d73747265616d00c8000000fb307500000100fb60ea000000000001740167016b186170706c69636174696f6e2f6f637465742d73747265616d00c8000000fb307500000100fb60ea00000000000000000000000000

@@ -36,13 +36,8 @@ fn golden_bytes_are_unchanged() {
 
 #[test]
 fn earlier_commands_need_level_8_only_if_they_use_its_fields_or_rules() {
-    let submit = |spec: &JobSpec| {
-        Command::Submit(Submit {
-            request: RequestKey::None,
-            jobs: vec![Arc::new(spec.clone())],
-            rejected: Vec::new(),
-        })
-    };
+    let submit =
+        |spec: &JobSpec| Command::Submit(Submit::new(RequestKey::None, vec![Arc::new(spec.clone())]));
     let mut spec = JobSpec::new("trade".parse().unwrap(), "t1".parse().unwrap(), "shell".parse().unwrap());
     assert_eq!(submit(&spec).level(), FIRST);
     spec.extension.notify.on_failure = false;
@@ -59,7 +54,7 @@ proptest! {
     fn command_round_trips(command in command()) {
         let bytes = encode_command(&command);
         prop_assert_eq!(encoded_len(&command), bytes.len());
-        prop_assert!(command.request_key().is_none() || !command.is_deduplicated_by_wrapper());
+        prop_assert!(command.command.request_key().is_none() || !command.command.is_deduplicated_by_envelope());
         prop_assert_eq!(decode_command(bytes), Ok(command));
     }
 

@@ -6,18 +6,18 @@ use expect_test::expect_file;
 use raftsman_domain::extension::JobExtension;
 use raftsman_domain::{BackfillOrigin, JobSpec, RunId, Timestamp};
 
-use crate::Command;
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
-use crate::schema::command::{Conditional, Overtake, RequestKey, Submit};
+use crate::schema::codec::{decode_row, encode_row};
+use crate::schema::command::{Overtake, Precondition, RequestKey, Submit};
 use crate::schema::gate::{ChangeGate, GateChange};
 use crate::schema::level::URL_JOBS;
 use crate::schema::position::{FinalPosition, SchedulePosition};
 use crate::schema::row::Row;
 use crate::schema::run_summary::RunSummaryRow;
-use crate::tests::helpers::{group, operation, plain_job};
+use crate::tests::helpers::{group, operation, plain_job, round_trip};
+use crate::{Command, Envelope};
 
-fn conditional(inner: Command) -> Command {
-    Command::Conditional(Conditional { planned_run: "4.0/2".parse().unwrap(), inner: Box::new(inner) })
+fn conditional(inner: Command) -> Envelope {
+    Envelope::from(inner).with_precondition(Precondition::PlannedRun("4.0/2".parse().unwrap()))
 }
 
 #[test]
@@ -29,19 +29,19 @@ fn golden_bytes_are_unchanged() {
     let change = GateChange::ReleaseHalt { key: "17".parse().unwrap(), halted_by: run };
     let mut text = String::new();
     for command in [
-        Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }),
-        conditional(Command::Trigger(operation(run.job))),
+        Command::Submit(Submit::new(RequestKey::None, jobs)).into(),
+        conditional(Command::trigger(operation(run.job))),
         Command::ChangeGate(Box::new(ChangeGate {
             node_group: group(),
             name: "orders".parse().unwrap(),
             change,
-        })),
-        Command::Overtake(Overtake { bursts: [(group(), Timestamp::from_millis(5))].into() }),
+        }))
+        .into(),
+        Command::Overtake(Overtake { bursts: [(group(), Timestamp::from_millis(5))].into() }).into(),
     ] {
-        let bytes = encode_command(&command);
+        let bytes = round_trip(&command);
         text += &format!("command {bytes:x}\n    {command:?}\n");
         assert_eq!(command.level(), URL_JOBS);
-        assert_eq!(decode_command(bytes), Ok(command));
     }
     let position = SchedulePosition { used: 3, last: Some(Timestamp::from_millis(5)) };
     let mut summary = RunSummaryRow::default();
@@ -51,11 +51,4 @@ fn golden_bytes_are_unchanged() {
     text += &format!("row {:x}\n    {row:?}\n", encode_row(&row));
     assert_eq!(decode_row(encode_row(&row)).unwrap(), row);
     expect_file!["../../testdata/golden_positions.txt"].assert_eq(&text);
-}
-
-#[test]
-fn condition_wraps_only_a_retry_or_a_trigger() {
-    for inner in [Command::Tick, conditional(Command::Trigger(operation(Default::default())))] {
-        assert!(decode_command(encode_command(&conditional(inner))).is_err());
-    }
 }

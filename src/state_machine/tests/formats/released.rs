@@ -22,7 +22,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::schema::codec;
-use crate::{Command, EmptyBaseStore, LogEntry, Reply, StateMachine};
+use crate::{EmptyBaseStore, Envelope, LogEntry, Reply, StateMachine};
 
 /// The first level whose records have a hash of the replies.
 const REPLIES_FROM: u32 = 12;
@@ -127,25 +127,30 @@ replay_tests! {
     level_20_replays_as_released: 20,
 }
 
-/// Returns the stored tags of a command's wrappers and of the command itself.
-fn tags_of(command: &Command) -> Vec<u8> {
-    let mut tags = match command {
-        Command::Audited(it) => tags_of(&it.inner),
-        Command::Conditional(it) => tags_of(&it.inner),
-        Command::Deduplicated(it) => tags_of(&it.inner),
-        Command::FromOutbox(it) => tags_of(&it.inner),
-        Command::Guarded(it) => tags_of(&it.inner),
-        Command::IfHolder(it) => tags_of(&it.inner),
-        Command::InBulk(it) => tags_of(&it.inner),
-        _ => Vec::new(),
-    };
-    tags.push(command.kind() as u8);
-    tags
+/// Returns the stored tag of the outermost frame of a command.
+fn tag_of(envelope: &Envelope) -> u8 {
+    let bytes = codec::encode_command(envelope);
+    // An extension block has the tag 255 and a length of four bytes.
+    if bytes[0] == u8::MAX { bytes[5 + bytes.slice(1..).get_u32_le() as usize] } else { bytes[0] }
 }
 
 #[test]
 fn log_of_level_20_contains_every_command() {
     let entries = records(20, released_file!(20)).map(|record| codec::decode_entry(record.entry).unwrap());
-    let tags = entries.flat_map(|entry| entry.commands).flat_map(|command| tags_of(&command));
-    assert_eq!(BTreeSet::from_iter(tags), BTreeSet::from(TAGS_OF_LEVEL_20));
+    let mut tags = BTreeSet::new();
+    for mut envelope in entries.flat_map(|entry| entry.commands) {
+        let removals: [fn(&mut Envelope); 5] = [
+            |it| it.actor = None,
+            |it| it.request_id = None,
+            |it| it.guard = None,
+            |it| it.bulk_request = None,
+            |it| it.precondition = None,
+        ];
+        for remove in removals {
+            tags.insert(tag_of(&envelope));
+            remove(&mut envelope);
+        }
+        tags.insert(tag_of(&envelope));
+    }
+    assert_eq!(tags, BTreeSet::from(TAGS_OF_LEVEL_20));
 }

@@ -7,14 +7,13 @@ use raftsman_domain::extension::{JobExtension, PatchExtension};
 use raftsman_domain::{JobId, JobPatch, JobSpec, Step};
 
 use crate::Command;
-use crate::schema::codec::{decode_command, encode_command};
 use crate::schema::command::{JobRef, RequestKey, Submit, Update};
 use crate::schema::level::CHECKPOINTS;
-use crate::tests::helpers::plain_job;
+use crate::tests::helpers::{plain_job, round_trip};
 use crate::tests::workflows::{job, step};
 
 fn submit(spec: JobSpec) -> Command {
-    Command::Submit(Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() })
+    Command::Submit(Submit::new(RequestKey::None, vec![Arc::new(spec)]))
 }
 
 #[test]
@@ -36,10 +35,9 @@ fn golden_bytes_are_unchanged() {
     ];
     let mut text = String::new();
     for command in commands {
-        let bytes = encode_command(&command);
+        let bytes = round_trip(&command);
         text += &format!("command {bytes:x}\n    {command:?}\n");
         assert_eq!(command.level(), CHECKPOINTS);
-        assert_eq!(decode_command(bytes), Ok(command));
     }
     expect_file!["../../testdata/golden_step_signals.txt"].assert_eq(&text);
 }

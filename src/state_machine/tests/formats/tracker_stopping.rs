@@ -7,11 +7,12 @@ use expect_test::expect;
 use raftsman_domain::{SessionId, Timestamp};
 
 use crate::Command;
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
-use crate::schema::command::{TrackerOnline, TrackerOnlineWith, TrackerStopping};
+use crate::schema::codec::{decode_row, encode_row};
+use crate::schema::command::{TrackerOnline, TrackerStopping};
 use crate::schema::extension::{OnlineExtension, TrackerExtension};
 use crate::schema::level::V0_1_3;
 use crate::schema::row::{Row, TrackerRow, TrackerState};
+use crate::tests::helpers::round_trip;
 
 #[test]
 fn command_and_row_have_their_released_bytes() {
@@ -28,11 +29,10 @@ fn command_and_row_have_their_released_bytes() {
         slots: None,
         extension: Default::default(),
     }));
-    assert_eq!(decode_command(encode_command(&command)).as_ref(), Ok(&command));
     assert_eq!(decode_row(encode_row(&row)).as_ref(), Ok(&row));
     expect!["500102000000000000000701 0b0108000000000000000701020904000000"].assert_eq(&format!(
         "{:x} {:x}",
-        encode_command(&command),
+        round_trip(&command),
         encode_row(&row)
     ));
 }
@@ -47,15 +47,13 @@ fn process_has_its_released_bytes() {
         kinds: Vec::new(),
         held_executions: Vec::new(),
         extension: OnlineExtension { process: 5, ..OnlineExtension::default() },
+        labels: None,
     };
-    let labelled = TrackerOnlineWith { online: online.clone(), labels: [("a".into(), "b".into())].into() };
+    let labelled = TrackerOnline { labels: Some([("a".into(), "b".into())].into()), ..online.clone() };
     let mut bytes = String::new();
-    for command in [Command::TrackerOnline(online), Command::TrackerOnlineWith(labelled)] {
-        assert_eq!(
-            (decode_command(encode_command(&command)).as_ref(), command.level()),
-            (Ok(&command), V0_1_3)
-        );
-        bytes += &format!("{:x} ", encode_command(&command));
+    for command in [online, labelled].map(Command::TrackerOnline) {
+        assert_eq!(command.level(), V0_1_3);
+        bytes += &format!("{:x} ", round_trip(&command));
     }
     let [holds_since, neighbour_lost] = [8, 9].map(|at| Some(Timestamp::from_millis(at)));
     let row = Row::Tracker(Arc::new(TrackerRow {

@@ -5,12 +5,13 @@ use expect_test::expect;
 use raftsman_domain::{Actor, Millis, Principal, Step, When};
 
 use crate::fixture::Fixture;
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
-use crate::schema::command::{Audited, RequestKey, Terminate};
+use crate::schema::codec::{decode_row, encode_row};
+use crate::schema::command::{RequestKey, Terminate};
 use crate::schema::level::{COMPOSITION, WORKFLOWS};
 use crate::schema::row::Row;
+use crate::tests::helpers::round_trip;
 use crate::tests::workflows::{job, step, workflow};
-use crate::{Command, Key};
+use crate::{Command, Envelope, Key};
 
 #[test]
 fn a_stopped_workflow_has_its_released_bytes() {
@@ -24,11 +25,15 @@ fn a_stopped_workflow_has_its_released_bytes() {
     };
     let run =
         it.submit(job(vec![Step { kind: None, workflow: Some(workflow(vec![cleanup])), ..step("g", &[]) }]));
-    let stop = Command::StopWorkflow(Terminate { request: RequestKey::None, run, reason: "late".into() });
-    assert_eq!(decode_command(encode_command(&stop)).as_ref(), Ok(&stop));
-    let mut lines = vec![format!("{:x}", encode_command(&stop))];
+    let stop = Command::Terminate(Terminate {
+        request: RequestKey::None,
+        run,
+        reason: "late".into(),
+        cleanup: true,
+    });
+    let mut lines = vec![format!("{:x}", round_trip(&stop))];
     let actor = Actor { who: Principal::Owner, from: String::new() };
-    it.run(Command::Audited(Audited { actor, inner: Box::new(stop) }));
+    it.run(Envelope::from(stop).with_actor(actor));
     for (_, row) in
         it.machine.tables().scan(std::ops::Bound::Included(&Key::Meta), &Key::end()).map(Result::unwrap)
     {

@@ -15,7 +15,7 @@ use crate::schema::command::{RequestKey, Submit};
 use crate::schema::level::WORKFLOWS;
 use crate::schema::workflow::{TreeId, TreePart};
 use crate::tests::arbitrary::workflows::{command, reply, row};
-use crate::{Command, Key};
+use crate::{Command, Envelope, Key};
 
 const GOLDEN_FILE: &str = include_str!("../../testdata/golden_workflows.txt");
 
@@ -49,7 +49,7 @@ fn only(step: Step) -> Arc<Workflow> {
 fn submit(step: Step) -> Command {
     let mut spec = JobSpec::new("trade".parse().unwrap(), "t1".parse().unwrap(), "workflow".parse().unwrap());
     spec.extension.workflow = Some(only(step));
-    Command::Submit(Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() })
+    Command::Submit(Submit::new(RequestKey::None, vec![Arc::new(spec)]))
 }
 
 #[test]
@@ -61,6 +61,7 @@ fn largest_backfill_round_trips() {
         ..step()
     });
     assert_eq!(command.level(), WORKFLOWS);
+    let command = Envelope::from(command);
     let is_unchanged = decode_command(encode_command(&command)).unwrap() == command;
     assert!(is_unchanged, "the decoded backfill differs");
 }
@@ -69,7 +70,7 @@ fn largest_backfill_round_trips() {
 fn steps_that_are_nested_too_deeply_are_an_error() {
     let decode = |depth: usize| {
         let outermost = (1..depth).fold(step(), |inner, _| Step { workflow: Some(only(inner)), ..step() });
-        decode_command(encode_command(&submit(outermost))).map(drop)
+        decode_command(encode_command(&submit(outermost).into())).map(drop)
     };
     let test = move || {
         let error = decode(129).unwrap_err();
@@ -87,8 +88,8 @@ proptest! {
     fn command_round_trips(command in command()) {
         let bytes = encode_command(&command);
         prop_assert_eq!(encoded_len(&command), bytes.len());
-        prop_assert!(matches!(command, Command::Submit(_)) || command.level() == WORKFLOWS);
-        prop_assert!(command.request_key().is_none() || !command.is_deduplicated_by_wrapper());
+        prop_assert!(matches!(command.command, Command::Submit(_)) || command.level() == WORKFLOWS);
+        prop_assert!(command.command.request_key().is_none() || !command.command.is_deduplicated_by_envelope());
         prop_assert_eq!(decode_command(bytes), Ok(command));
     }
 

@@ -283,7 +283,7 @@ fn schedule_is_one_job_and_each_triggered_run_is_another() {
         }
         assert_eq!(it.trip("a").is_some(), level == V0_1_3);
         if level == V0_2_0 {
-            it.run(Command::Trigger(operation(id)));
+            it.run(Command::trigger(operation(id)));
             it.wait(0);
             fail(&mut it);
             assert!(it.trip("a").is_some());

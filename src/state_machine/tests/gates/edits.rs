@@ -10,7 +10,7 @@ use raftsman_domain::{
 use super::{gated, ordered, tasks};
 use crate::Command;
 use crate::fixture::Fixture;
-use crate::schema::command::{JobOperation, Return, TriggerWith, Update};
+use crate::schema::command::{JobOperation, Return, Trigger, Update};
 use crate::schema::level::{BACKUPS, NEWEST};
 use crate::schema::row::{FinalState, SkipReason};
 use crate::tests::helpers::operation;
@@ -83,7 +83,7 @@ fn debounced_submit_replaces_the_input_of_a_trigger() {
         let mut it = at_level(level);
         let operation = operation(it.submit(save("1")).job);
         let overrides = Arc::new(RunOverrides { payload: Some("manual".into()), ..RunOverrides::default() });
-        it.run(Command::TriggerWith(TriggerWith { operation, overrides }));
+        it.run(Command::Trigger(Trigger { operation, overrides: Some(overrides) }));
         it.submit(save("2"));
         assert_eq!(it.dispatch()[0].spec.payload, expected);
     }
@@ -144,10 +144,10 @@ fn suspension_that_ends_the_retries_of_a_run_does_not_halt_its_key() {
         let job = it.submit(spec).job;
         let push = it.dispatch().remove(0);
         if suspends_first {
-            it.run(Command::Suspend(operation(job)));
+            it.run(Command::suspend(operation(job)));
         }
         it.complete(&push, action);
-        it.entry(vec![Command::Suspend(operation(job)), Command::Resume(operation(job))]);
+        it.entry(vec![Command::suspend(operation(job)), Command::Resume(operation(job))]);
         it.wait(3600);
         assert_eq!(it.dispatch().is_empty(), halts, "{level} {action:?} {suspends_first}");
     }

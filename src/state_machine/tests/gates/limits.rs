@@ -61,7 +61,7 @@ fn limits_change_without_interrupting_runs() {
 fn the_leader_is_notified_when_a_cancel_opens_a_key() {
     let mut it = Fixture::with_gate(ordered());
     let runs = it.submit_all(&["a1", "a2"]);
-    let entry = LogEntry { at: it.now, commands: vec![cancel(runs[0].job)] };
+    let entry = LogEntry::new(it.now, [cancel(runs[0].job)]);
     let applied = it.machine.apply(it.machine.applied_index() + 1, &entry).unwrap();
     assert!(applied.effects.contains(&Effect::Ready(group())), "{:?}", applied.effects);
 }

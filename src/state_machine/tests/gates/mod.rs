@@ -58,7 +58,7 @@ impl Fixture {
     }
 
     fn try_submit(&mut self, spec: JobSpec) -> SubmitReply {
-        let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
+        let submit = Submit::new(RequestKey::None, vec![Arc::new(spec)]);
         let Reply::Submitted(mut results) = self.run(Command::Submit(submit)) else {
             panic!("not a submit's reply")
         };
@@ -66,7 +66,7 @@ impl Fixture {
     }
 
     fn dispatch_up_to(&mut self, runs_max: u32) -> Vec<Push> {
-        let dispatch = Command::Dispatch(Dispatch { session: self.session(), runs_max });
+        let dispatch = Command::Dispatch(Dispatch { session: self.session(), runs_max, only: None });
         let Reply::Dispatched(dispatched) = self.entry(vec![Command::Tick, dispatch]).remove(1) else {
             panic!("the dispatch was rejected")
         };

@@ -35,7 +35,7 @@ fn a_retrying_head_blocks_its_key_regardless_of_priority() {
 fn a_suspended_head_keeps_its_place() {
     let mut it = Fixture::with_gate(ordered());
     let runs = it.submit_all(&["a1", "a2"]);
-    it.run(Command::Suspend(operation(runs[0].job)));
+    it.run(Command::suspend(operation(runs[0].job)));
     it.expect_starts(&[]);
     it.run(Command::Resume(operation(runs[0].job)));
     it.expect_starts(&["a1"]);
@@ -114,7 +114,7 @@ fn replacement(task: &str) -> JobSpec {
 #[test]
 fn a_trigger_of_the_halting_job_takes_its_place() {
     let (mut it, dead) = halted();
-    it.run(Command::Trigger(operation(dead.job)));
+    it.run(Command::trigger(operation(dead.job)));
     expect_successes(&mut it, &["a1", "a2"]);
 }
 

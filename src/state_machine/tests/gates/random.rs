@@ -8,7 +8,7 @@ use raftsman_domain::{Action, GateHold, GateLimits, JobSpec, Millis, Rate, RunId
 use super::{gated, key, ordered, per_key};
 use crate::Command;
 use crate::fixture::Fixture;
-use crate::schema::command::{Dispatch, RequestKey, Retry, RetryTarget};
+use crate::schema::command::{Dispatch, RequestKey, Retry, RetryFrom, RetryTarget};
 use crate::schema::gate::GateChange;
 use crate::schema::reply::{Push, Reply};
 use crate::tests::helpers::{cancel, operation, terminate};
@@ -47,11 +47,15 @@ impl Scenario {
             (10, Some(run)) => {
                 drop(self.it.run(if choice.is_multiple_of(2) { cancel(run.job) } else { terminate(run) }))
             }
-            (11, Some(run)) => drop(self.it.run(Command::Suspend(operation(run.job)))),
+            (11, Some(run)) => drop(self.it.run(Command::suspend(operation(run.job)))),
             (12, Some(run)) => drop(self.it.run(Command::Resume(operation(run.job)))),
             (13, Some(run)) => {
-                let retry =
-                    Retry { request: RequestKey::None, target: RetryTarget::Run(run), reason: String::new() };
+                let retry = Retry {
+                    request: RequestKey::None,
+                    target: RetryTarget::Run(run),
+                    reason: String::new(),
+                    from: RetryFrom::Failure,
+                };
                 if let Reply::Retried(retry) = self.it.run(Command::Retry(retry)) {
                     self.runs.insert(retry, self.runs[&run]);
                 }
@@ -148,7 +152,7 @@ fn start_order(limits: GateLimits, waves: &[Vec<usize>], runs_max: u32) -> Vec<S
             }
             it.submit(spec);
         }
-        let dispatch = Command::Dispatch(Dispatch { session: it.session(), runs_max });
+        let dispatch = Command::Dispatch(Dispatch { session: it.session(), runs_max, only: None });
         let replies = it.entry([vec![Command::Tick], vec![dispatch; (12 / runs_max) as usize]].concat());
         let pushes = replies.into_iter().flat_map(|reply| match reply {
             Reply::Dispatched(dispatched) => dispatched.pushes,

@@ -7,21 +7,20 @@ use super::targets::set_target;
 use super::{apply, apply_keeping_secret, cron, definitions, group, prune, set, with_secret};
 use crate::fixture::Fixture;
 use crate::schema::audit::{AuditEvent, JobAuditEvent};
-use crate::schema::command::{Audited, Guarded};
 use crate::schema::guard::Guard;
 use crate::schema::job_set::ApplyJobs;
 use crate::schema::reply::Rejection;
 use crate::schema::row::Row;
 use crate::tests::helpers::cancel;
-use crate::{Command, Reply};
+use crate::{Command, Envelope, Reply};
 
 pub(super) fn actor(name: &str) -> Actor {
     let who = Principal::Token { id: TokenId::new("t1").unwrap(), name: name.to_owned(), role: Role::Admin };
     Actor { who, from: String::new() }
 }
 
-pub(super) fn audited(name: &str, command: Command) -> Command {
-    Command::Audited(Audited { actor: actor(name), inner: Box::new(command) })
+pub(super) fn audited(name: &str, command: Command) -> Envelope {
+    Envelope::from(command).with_actor(actor(name))
 }
 
 /// The guard of a token for the node group `trade` that may not run the script kind `sh`.
@@ -35,7 +34,7 @@ fn guard(kinds: &[&str]) -> Guard {
 
 fn is_denied(it: &mut Fixture, guard: Guard, command: Command) -> bool {
     assert!(guard.depends_on_state(&command));
-    let reply = it.run(Command::Guarded(Guarded { guard, inner: Box::new(command) }));
+    let reply = it.run(Envelope::from(command).with_guard(guard));
     matches!(reply, Reply::Rejected(Rejection::OutOfScope(_) | Rejection::NoJobInScope(_)))
 }
 

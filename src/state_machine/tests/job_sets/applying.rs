@@ -95,7 +95,7 @@ fn a_revision_keeps_a_plan_in_flight_and_a_suspension() {
         extension: Default::default(),
     };
     assert_eq!(it.run(Command::Plan(Plan { jobs: vec![plan] })), Reply::Done);
-    it.run(Command::Suspend(operation(job)));
+    it.run(Command::suspend(operation(job)));
     for spec in [cron(), real_time()] {
         let result = it.apply_job(&spec);
         assert_eq!((result.outcome, result.suspended), (Updated, true));
@@ -179,7 +179,7 @@ fn a_manual_run_does_not_revive_the_definition_of_an_ended_job() {
     let mut it = Fixture::with_tracker();
     let job = it.create(&cron());
     it.run(cancel(job));
-    it.run(Command::Trigger(operation(job)));
+    it.run(Command::trigger(operation(job)));
     assert_eq!(it.apply_without_writes(&described(&cron())), Ended);
     let changed = JobSpec { payload: "new".into(), ..cron() };
     assert!(matches!(it.apply_without_writes(&changed), Refused(ApplyRefusal::Invalid(_))));

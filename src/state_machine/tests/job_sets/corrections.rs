@@ -140,7 +140,7 @@ fn an_edit_after_a_manual_correction_starts_nothing() {
 fn a_new_time_for_a_dead_workflow_warns() {
     let (it, _) = ended(&payout("mail"), Action::ExecuteException);
     let later = JobSpec { schedule: trigger_at(9_000_000).schedule, ..payout("mail") };
-    let plan = it.machine.tables().plan(&apply(&[&later]), it.now).unwrap().plans.remove(0);
+    let plan = it.machine.tables().plan(&apply(&[&later]).into(), it.now).unwrap().plans.remove(0);
     assert!(plan.warnings.iter().any(|warning| warning.code == WarningCode::RepeatsSuccess));
 }
 

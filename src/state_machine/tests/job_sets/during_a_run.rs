@@ -5,7 +5,7 @@ use raftsman_domain::{Action, Children, JobPatch, JobSpec, RunId, Step, WarningC
 use super::edited_steps::{edited, in_groups};
 use super::{real_time, with_priority, with_secret};
 use crate::fixture::Fixture;
-use crate::schema::command::{RequestKey, Retry, RetryTarget};
+use crate::schema::command::{RequestKey, Retry, RetryFrom, RetryTarget};
 use crate::schema::job_set::ApplyOutcome;
 use crate::schema::level::{CHECKPOINTS, NEWEST, PLANS};
 use crate::schema::reply::Rejection;
@@ -63,8 +63,12 @@ fn a_bulk_retry_of_the_earlier_run_does_not_repeat_the_applied_work() {
     it.apply_job(&next);
     it.end_execution(&push, Action::ExecuteException);
     it.succeed();
-    let retry =
-        Retry { request: RequestKey::None, target: RetryTarget::Unresolved(push.run), reason: String::new() };
+    let retry = Retry {
+        request: RequestKey::None,
+        target: RetryTarget::Unresolved(push.run),
+        reason: String::new(),
+        from: RetryFrom::Failure,
+    };
     assert_eq!(it.run(Command::Retry(retry)), Reply::Rejected(Rejection::AlreadyRetried(push.run)));
 }
 
@@ -183,8 +187,11 @@ fn retry_of_a_job_that_a_file_has_replaced_warns() {
         request: RequestKey::None,
         target: RetryTarget::Run(push.run),
         reason: String::new(),
+        from: RetryFrom::Failure,
     });
-    let warnings = |it: &Fixture| it.machine.tables().plan(&retry, it.now).unwrap().plans.remove(0).warnings;
+    let warnings = |it: &Fixture| {
+        it.machine.tables().plan(&retry.clone().into(), it.now).unwrap().plans.remove(0).warnings
+    };
     assert!(warnings(&it).is_empty());
     it.create(&version("42"));
     it.succeed();

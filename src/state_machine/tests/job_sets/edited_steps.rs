@@ -345,7 +345,7 @@ fn a_cancel_withdraws_an_edit_and_a_suspension_holds_its_retry() {
         let (mut it, job) = half_done(NEWEST, 0);
         let push = it.only_push();
         it.apply_job(&in_groups(0, audited_payout()));
-        it.run(if is_cancelled { cancel(job) } else { Command::Suspend(operation(job)) });
+        it.run(if is_cancelled { cancel(job) } else { Command::suspend(operation(job)) });
         it.end_execution(&push, Action::ExecuteSuccess);
         it.wait(1);
         assert!(it.dispatch().is_empty());

@@ -21,7 +21,7 @@ fn a_file_does_not_resume_a_later_manual_suspension() {
         suspended.jobs[0].extension.suspended = true;
         let job = only_result(it.run(Command::ApplyJobs(suspended.clone()))).job.unwrap();
         it.run(Command::Resume(operation(job)));
-        it.run(Command::Suspend(operation(job)));
+        it.run(Command::suspend(operation(job)));
         it.run(Command::ApplyJobs(suspended));
         assert_eq!(it.apply_job(&cron()).suspended, level == NEWEST);
     }
@@ -177,7 +177,7 @@ fn a_suspended_workflow_that_is_pruned_cleans_up() {
         suspended.jobs[0].extension.suspended = true;
         let is_announced = |it: &Fixture| it.machine.tables().prune_stops_run(job, &it.job(job)).unwrap();
         assert!(!is_announced(&it));
-        it.run(if is_declared { Command::ApplyJobs(suspended) } else { Command::Suspend(operation(job)) });
+        it.run(if is_declared { Command::ApplyJobs(suspended) } else { Command::suspend(operation(job)) });
         assert!(is_announced(&it));
         it.prune();
         it.wait(1);

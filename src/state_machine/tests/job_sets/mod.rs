@@ -194,11 +194,7 @@ fn prune(name: &str) -> Command {
 }
 
 fn submit(spec: &JobSpec) -> Command {
-    Command::Submit(Submit {
-        request: RequestKey::None,
-        jobs: vec![Arc::new(spec.clone())],
-        rejected: Vec::new(),
-    })
+    Command::Submit(Submit::new(RequestKey::None, vec![Arc::new(spec.clone())]))
 }
 
 fn priority(priority: i32) -> JobPatch {

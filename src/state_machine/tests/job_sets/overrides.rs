@@ -7,7 +7,7 @@ use raftsman_domain::{Action, JobId, JobSpec, OnFailure, RetryPolicy, RunOverrid
 
 use super::{MINUTE_MS, START_MS, cron, group, trigger_at, with_secret};
 use crate::fixture::Fixture;
-use crate::schema::command::{RequestKey, Retry, RetryTarget, TriggerWith};
+use crate::schema::command::{RequestKey, Retry, RetryFrom, RetryTarget, Trigger};
 use crate::schema::level::{CHECKPOINTS, NEWEST, V0_1_3};
 use crate::schema::reply::Rejection;
 use crate::tests::helpers::operation;
@@ -16,7 +16,7 @@ use crate::{Command, Reply};
 pub(super) fn trigger_with(job: JobId, param: &str) -> Command {
     let params = BTreeMap::from([(param.to_owned(), "monday".to_owned())]);
     let overrides = Arc::new(RunOverrides { payload: Some("once".into()), content_type: None, params });
-    Command::TriggerWith(TriggerWith { operation: operation(job), overrides })
+    Command::Trigger(Trigger { operation: operation(job), overrides: Some(overrides) })
 }
 
 fn is_invalid(reply: &Reply) -> bool {
@@ -45,9 +45,14 @@ fn overrides_reach_every_attempt_the_feedback_and_a_manual_retry_but_no_other_ru
     let feedback = it.machine.tables().feedback_row(&group("app"), first.run).unwrap().unwrap();
     assert_eq!(feedback.params, overridden.params);
     let target = RetryTarget::Run(first.run);
-    it.run(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+    it.run(Command::Retry(Retry {
+        request: RequestKey::None,
+        target,
+        reason: String::new(),
+        from: RetryFrom::Failure,
+    }));
     assert_eq!(*it.succeed().spec, overridden);
-    it.run(Command::Trigger(operation(job)));
+    it.run(Command::trigger(operation(job)));
     assert_eq!(*it.succeed().spec, spec);
 }
 

@@ -4,7 +4,7 @@ use raftsman_domain::{Debounce, GateHold, GateLimits, JobGate, OnConflict, RunId
 
 use super::edited_steps::in_groups;
 use super::*;
-use crate::schema::command::{Retry, RetryTarget, Return};
+use crate::schema::command::{Retry, RetryFrom, RetryTarget, Return};
 use crate::schema::level::{NEWEST, Rule};
 use crate::schema::row::FinalState;
 use crate::tests::helpers::{cancel, operation};
@@ -78,11 +78,11 @@ fn cancelled_job_keeps_its_key_below_the_level_and_against_reject() {
 #[test]
 fn wait_outlasts_every_operation_on_the_new_job() {
     let operations: [fn(&mut Fixture, JobId) -> JobId; 8] = [
-        |it, job| (it.run(Command::Trigger(operation(job))), job).1,
+        |it, job| (it.run(Command::trigger(operation(job))), job).1,
         |it, job| (it.update(job, priority(7)), job).1,
-        |it, job| (it.entry(vec![Command::Suspend(operation(job)), Command::Resume(operation(job))]), job).1,
+        |it, job| (it.entry(vec![Command::suspend(operation(job)), Command::Resume(operation(job))]), job).1,
         |it, _| it.submit(JobSpec { on_conflict: OnConflict::Replace, ..real_time() }).job,
-        |it, job| (it.entry(vec![cancel(job), Command::Trigger(operation(job))]), job).1,
+        |it, job| (it.entry(vec![cancel(job), Command::trigger(operation(job))]), job).1,
         |it, job| (it.run(cancel(job)), it.submit_new(&real_time())).1,
         |it, job| (it.run(Command::Delete(operation(job))), it.submit_new(&real_time())).1,
         |it, job| (it.run(cancel(job)), it.create(&JobSpec { payload: "new".into(), ..real_time() })).1,
@@ -101,7 +101,7 @@ fn wait_ends_with_a_lost_worker_but_not_a_suspension() {
     let (mut it, _) = cancelling(&real_time());
     let job = it.submit_new(&real_time());
     assert_eq!(it.dispatch(), []);
-    it.run(Command::Suspend(operation(job)));
+    it.run(Command::suspend(operation(job)));
     it.lose_tracker();
     assert_eq!(it.dispatch(), []);
     it.run(Command::Resume(operation(job)));
@@ -148,10 +148,15 @@ fn suspended_retry_of_an_ended_schedule_continues_after_a_replacement_and_a_resu
     let failed = it.only_push();
     it.end_execution(&failed, Action::ExecuteFailed);
     let target = RetryTarget::Run(failed.run);
-    it.run(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+    it.run(Command::Retry(Retry {
+        request: RequestKey::None,
+        target,
+        reason: String::new(),
+        from: RetryFrom::Failure,
+    }));
     let retry = it.only_push();
     it.run(Command::Return(Return { executions: vec![retry.execution], started: true }));
-    it.run(Command::Suspend(operation(job)));
+    it.run(Command::suspend(operation(job)));
     assert_eq!(it.run(submit(&spec)), Reply::Submitted(vec![SubmitReply::Replaced(job, 2)]));
     it.check();
     it.wait(5);

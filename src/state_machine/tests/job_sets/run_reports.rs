@@ -5,12 +5,13 @@ use raftsman_domain::{Action, BizLogLevel, BizLogLine, JobSpec, ReportOn, RunId}
 
 use super::{every_minute, real_time, webhook};
 use crate::fixture::Fixture;
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
+use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{AlarmsNotified, BizLog, ExecutionLines};
 use crate::schema::job_set::ApplyOutcome;
 use crate::schema::level::{PLANS, URL_JOBS};
 use crate::schema::row::Row;
 use crate::schema::target::{REPORTS_MAX, REPORTS_PER_SOURCE_MAX, SetTarget, TargetFormat, TargetRow};
+use crate::tests::helpers::round_trip;
 use crate::{Command, Key};
 
 fn set_target(name: &str, edit: impl FnOnce(&mut TargetRow)) -> Command {
@@ -143,7 +144,7 @@ fn older_nodes_never_get_a_new_format_or_a_report() {
     let job = super::submit(&reporting(real_time(), Some(ReportOn::Output)));
     for command in formats.into_iter().chain([set_target("ops", |_| {}), removal("ops", Vec::new()), job]) {
         assert_eq!(command.level(), URL_JOBS, "{command:?}");
-        assert_eq!(decode_command(encode_command(&command)), Ok(command));
+        round_trip(&command);
     }
 }
 

@@ -70,7 +70,7 @@ fn schedule_can_return_while_its_last_run_executes() {
 #[test]
 fn suspension_survives_pruning_and_a_rollback() {
     let (mut it, job) = Fixture::with_declared(&every_minute());
-    it.run(Command::Suspend(operation(job)));
+    it.run(Command::suspend(operation(job)));
     assert!(it.changes("shop", PRUNE, job));
     let restored = it.submit_new(&registered(every_minute()));
     assert!(it.job(restored).suspended.is_some() && it.dispatch().is_empty());
@@ -158,7 +158,7 @@ fn job_files_and_applications_do_not_prune_each_other() {
 fn nothing_changes_below_the_feature_level() {
     let mut it = Fixture::with_tracker_at(SCHEDULE_SETS - 1);
     let job = it.create(&cron());
-    it.run(Command::Suspend(operation(job)));
+    it.run(Command::suspend(operation(job)));
     it.prune();
     let job = it.submit_new(&registered(cron()));
     assert_eq!(it.job(job).suspended, None);

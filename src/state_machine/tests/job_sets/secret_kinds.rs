@@ -5,13 +5,13 @@ use raftsman_domain::{Identity, JobId, JobPatch, JobSpec, Kind, Millis, OnConfli
 
 use super::{every_minute, submit};
 use crate::fixture::Fixture;
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
+use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{OfflineReason, TrackerOffline, TrackerOnline};
 use crate::schema::extension::OnlineExtension;
 use crate::schema::job_set::ApplyOutcome;
 use crate::schema::level::V0_2_0;
 use crate::schema::reply::SubmitReply;
-use crate::tests::helpers::{group, plain_job};
+use crate::tests::helpers::{group, plain_job, round_trip};
 use crate::tests::workflows;
 use crate::{Command, Key, Reply};
 
@@ -32,6 +32,7 @@ fn declaration() -> Command {
         kinds: Vec::new(),
         held_executions: Vec::new(),
         extension: OnlineExtension { secret_kinds: [secret_kind()].into(), ..OnlineExtension::default() },
+        labels: None,
     })
 }
 
@@ -130,9 +131,9 @@ fn golden_bytes_are_unchanged() {
     let mut it = Fixture::with_tracker();
     it.declare_secret_kind();
     let job = it.submit(reset(plain_job("a"))).job;
-    let bytes = encode_command(&declaration());
+    let bytes = round_trip(&declaration());
     let mut text = format!("{bytes:x}\n");
-    assert_eq!((declaration().level(), decode_command(bytes)), (V0_2_0, Ok(declaration())));
+    assert_eq!(declaration().level(), V0_2_0);
     for key in [Key::Tracker(group(), Identity::new("w").unwrap()), Key::Job(job)] {
         let row = it.get(&key).unwrap();
         text += &format!("{:x}\n", encode_row(&row));

@@ -1,21 +1,15 @@
-//! Golden bytes of `IfHolder`. A line that has been released must never change.
+//! Golden bytes of the precondition on a task key. A line that has been released must never change.
 
 use expect_test::expect;
 use raftsman_domain::JobId;
 
-use crate::Command;
-use crate::schema::codec::{decode_command, encode_command};
-use crate::schema::command::task_holder::{IfHolder, TaskHolder};
+use crate::schema::command::{Precondition, TaskHolder};
 use crate::schema::level::V0_2_0;
-use crate::tests::helpers::{group, operation};
+use crate::tests::helpers::{group, operation, round_trip};
+use crate::{Command, Envelope};
 
-fn checking(holder: TaskHolder, inner: Command) -> Command {
-    Command::IfHolder(IfHolder {
-        node_group: group(),
-        task_id: "a".parse().unwrap(),
-        holder,
-        inner: Box::new(inner),
-    })
+fn checking(holder: TaskHolder, inner: Command) -> Envelope {
+    Envelope::from(inner).with_precondition(Precondition::TaskHolder(group(), "a".parse().unwrap(), holder))
 }
 
 #[test]
@@ -28,10 +22,8 @@ fn golden_bytes_are_unchanged() {
         TaskHolder::Other(job),
     ] {
         let command = checking(holder, Command::Delete(operation(job)));
-        text += &format!("{:x}\n", encode_command(&command));
+        text += &format!("{:x}\n", round_trip(&command));
         assert_eq!(command.level(), V0_2_0);
-        assert_eq!(decode_command(encode_command(&command)), Ok(command.clone()));
-        assert!(decode_command(encode_command(&checking(holder, command))).is_err());
     }
     expect![[r#"
         c8011d0000000000000005747261646501610013170109000000000000000000fc000040000000

@@ -71,7 +71,7 @@ fn every_child_of_a_fan_out_keeps_its_log_while_there_is_room() {
         spec.schedule =
             Schedule::Repeat(RepeatSchedule { interval, count: None, first: Some(it.now + interval) });
         let monthly = it.submit(spec).job;
-        it.run(Command::Trigger(operation(monthly)));
+        it.run(Command::trigger(operation(monthly)));
         let children = [(); 14].map(|()| it.execute_with_log(&long_log(1), Action::ExecuteSuccess));
         let logged = |it: &Fixture| children.iter().filter(|child| !it.output(**child).is_empty()).count();
         it.clean_up_after(400 * DAY);
@@ -264,7 +264,7 @@ impl Fixture {
     }
 
     fn trigger(&mut self, job: JobId, lines: &[String]) -> RunId {
-        self.run(Command::Trigger(operation(job)));
+        self.run(Command::trigger(operation(job)));
         self.execute_with_log(lines, Action::ExecuteSuccess)
     }
 
@@ -292,7 +292,7 @@ impl Fixture {
         self.advance_ms(seconds * 1000);
         let mut idle_passes = 0;
         for _ in 0..10_000 {
-            let applied = self.apply(LogEntry { at: self.now, commands: vec![Command::Expire] });
+            let applied = self.apply(LogEntry::new(self.now, [Command::Expire]));
             if applied.effects.contains(&Effect::MoreToExpire) {
                 idle_passes = 0;
             } else if self.machine.tables().meta().extension.kept_swept.is_none() {

@@ -10,7 +10,7 @@ use raftsman_domain::{
 use super::every_minute;
 use crate::fixture::Fixture;
 use crate::query::backfills::{backfill_job, description, unsettled_from};
-use crate::schema::command::{RequestKey, Retry, RetryTarget, TriggerWith};
+use crate::schema::command::{RequestKey, Retry, RetryFrom, RetryTarget, Trigger};
 use crate::schema::level::{CHECKPOINTS, COMPOSITION, HISTORY_BYTES, NEWEST, PLANS, Rule, V0_1_3};
 use crate::schema::reply::Rejection;
 use crate::schema::workflow::StepChoices;
@@ -60,7 +60,12 @@ fn dismissed(it: &Fixture, job: JobId) -> [bool; 3] {
 
 fn bulk_retry(it: &mut Fixture, run: RunId) -> Reply {
     let target = RetryTarget::Unresolved(run);
-    it.run(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }))
+    it.run(Command::Retry(Retry {
+        request: RequestKey::None,
+        target,
+        reason: String::new(),
+        from: RetryFrom::Failure,
+    }))
 }
 
 #[test]
@@ -231,8 +236,12 @@ fn retry_of_a_successful_backfill_runs_only_the_tolerated_failures_inside_its_ti
         it.wait(1);
         assert_eq!(it.final_state(run), crate::schema::row::FinalState::Succeeded);
         let target = RetryTarget::Run(run);
-        let reply =
-            it.run(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+        let reply = it.run(Command::Retry(Retry {
+            request: RequestKey::None,
+            target,
+            reason: String::new(),
+            from: RetryFrom::Failure,
+        }));
         let Reply::Retried(retry) = reply else {
             assert_eq!(level, V0_1_3, "{reply:?}");
             continue;
@@ -277,7 +286,7 @@ fn backfill_with_its_own_input_gets_no_secret_of_its_job() {
     let first = backfill(&mut it, job, &times[..1]);
     it.finish(first);
     let overrides = Arc::new(RunOverrides { payload: Some("other".into()), ..RunOverrides::default() });
-    it.run(Command::TriggerWith(TriggerWith { operation: operation(first.job), overrides }));
+    it.run(Command::Trigger(Trigger { operation: operation(first.job), overrides: Some(overrides) }));
     it.update(job, with_secret("new"));
     assert_eq!(secrets_of(&mut it, RunId { number: 1, ..first }), ["old"]);
 }
@@ -393,7 +402,7 @@ fn a_suspended_job_keeps_the_time_that_a_resume_would_run() {
         let (mut it, mut spec) = (Fixture::with_tracker(), every_minute("report"));
         spec.extension.spread = Some(Millis::from_secs(30));
         let (job, time) = (it.submit(spec).job, it.now);
-        it.run(Command::Suspend(operation(job)));
+        it.run(Command::suspend(operation(job)));
         it.wait(if is_delay_over { 30 } else { 0 });
         let row = it.machine.tables().periodic_row(job).unwrap().unwrap();
         assert_eq!(time < unsettled_from(&row, it.now).unwrap(), is_delay_over);

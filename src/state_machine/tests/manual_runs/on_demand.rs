@@ -10,7 +10,7 @@ use raftsman_domain::{
 use super::every_minute;
 use crate::fixture::Fixture;
 use crate::restore::{MissedPolicy, Restore};
-use crate::schema::command::{SetLimits, TriggerWith};
+use crate::schema::command::{SetLimits, Trigger};
 use crate::schema::reply::{OperationReply, Push, Rejection};
 use crate::schema::row::{FinalState, SkipReason};
 use crate::schema::workflow::StepChoices;
@@ -32,7 +32,7 @@ fn stored(spec: JobSpec) -> (Fixture, JobId) {
 fn trigger(it: &mut Fixture, job: JobId, env: &str) -> RunId {
     let overrides =
         Arc::new(RunOverrides { params: [("env".into(), env.into())].into(), ..RunOverrides::default() });
-    let reply = it.run(Command::TriggerWith(TriggerWith { operation: operation(job), overrides }));
+    let reply = it.run(Command::Trigger(Trigger { operation: operation(job), overrides: Some(overrides) }));
     let Reply::Operation(OperationReply::Triggered(run)) = reply else { panic!("{reply:?}") };
     run
 }
@@ -73,7 +73,7 @@ fn job_outlives_its_runs_until_it_is_cancelled() {
     let waiting = trigger(&mut it, job, "a");
     it.run(cancel(job));
     assert_eq!(it.final_state(waiting), FinalState::Cancelled);
-    assert!(matches!(it.run(Command::Trigger(operation(job))), Reply::Rejected(_)));
+    assert!(matches!(it.run(Command::trigger(operation(job))), Reply::Rejected(_)));
     it.wait(40 * 86_400);
     assert!(it.machine.tables().job_row(job).unwrap().is_none());
 }
@@ -87,7 +87,7 @@ fn suspension_and_redeployment_lose_no_run() {
     trigger(&mut it, job, "reclaimed");
     let pushes = it.dispatch();
     trigger(&mut it, job, "ready");
-    it.run(Command::Suspend(operation(job)));
+    it.run(Command::suspend(operation(job)));
     trigger(&mut it, job, "late");
     it.submit(JobSpec { payload: "new".into(), ..spec });
     it.complete(&pushes[0], Action::ExecuteException);
@@ -121,7 +121,7 @@ fn param_selects_the_gate_key_of_each_run() {
     for mut spec in [deploy(), job(vec![step("build", &[])]).into_on_demand()] {
         spec.extension.gate = Some(Box::new(JobGate { limits: Some(limits), ..gate.clone() }));
         let (mut it, job) = stored(spec);
-        let reply = it.run(Command::Trigger(operation(job)));
+        let reply = it.run(Command::trigger(operation(job)));
         assert!(matches!(reply, Reply::Rejected(Rejection::InvalidOverrides(_))), "{reply:?}");
         let [first, second, _] = ["a", "a", "b"].map(|env| trigger(&mut it, job, env));
         it.update(job, JobPatch { priority: Some(1), ..JobPatch::default() });

@@ -40,7 +40,7 @@ fn trigger_waits_for_the_executing_run() {
         let (mut it, job) = schedule(level, every_minute("load"));
         it.wait(60);
         let scheduled = it.only_push();
-        it.run(Command::Trigger(operation(job)));
+        it.run(Command::trigger(operation(job)));
         assert_eq!(it.dispatch().len(), usize::from(overlaps));
         it.reopen();
         it.complete(&scheduled, Action::ExecuteSuccess);
@@ -51,7 +51,7 @@ fn trigger_waits_for_the_executing_run() {
 #[test]
 fn one_occurrence_waits_for_a_trigger_and_the_next_is_skipped() {
     let (mut it, job) = schedule(NEWEST, every_minute("load"));
-    it.run(Command::Trigger(operation(job)));
+    it.run(Command::trigger(operation(job)));
     let triggered = it.only_push();
     for _ in 0..2 {
         it.wait(60);
@@ -69,7 +69,7 @@ fn nothing_waits_for_a_backoff_but_the_retry_waits_its_turn() {
     spec.retry.backoff = raftsman_domain::Backoff::Fixed(Millis::from_secs(5));
     let (mut it, job) = schedule(NEWEST, spec);
     for _ in 0..2 {
-        it.run(Command::Trigger(operation(job)));
+        it.run(Command::trigger(operation(job)));
     }
     let first = it.only_push();
     it.complete(&first, Action::ExecuteException);
@@ -101,7 +101,7 @@ fn occurrence_goes_before_the_next_times_of_a_parallel_backfill() {
 fn runs_of_a_job_that_allows_overlap_do_not_wait() {
     let (mut it, job) = schedule(NEWEST, JobSpec { rely_on_previous_cycle: false, ..every_minute("load") });
     backfill(&mut it, job, 1);
-    it.run(Command::Trigger(operation(job)));
+    it.run(Command::trigger(operation(job)));
     it.wait(60);
     assert_eq!(it.dispatch().len(), 3);
 }
@@ -129,9 +129,9 @@ fn suspension_holds_only_the_backfills_that_have_begun() {
         it.wait(1);
         backfill(&mut it, job, 1)
     });
-    it.run(Command::Suspend(operation(held_by_hand.job)));
+    it.run(Command::suspend(operation(held_by_hand.job)));
     it.wait(1);
-    it.run(Command::Suspend(JobOperation { reason: "incident".into(), ..operation(job) }));
+    it.run(Command::suspend(JobOperation { reason: "incident".into(), ..operation(job) }));
     assert!(it.dispatch().is_empty());
     let later = backfill(&mut it, job, 1);
     assert_eq!(root(&it.only_push()), later);
@@ -177,7 +177,7 @@ fn replacement_with_another_payload_keeps_the_next_time() {
 
 fn submit(spec: JobSpec) -> Command {
     use crate::schema::command::{RequestKey, Submit};
-    Command::Submit(Submit { request: RequestKey::None, jobs: vec![spec.into()], rejected: Vec::new() })
+    Command::Submit(Submit::new(RequestKey::None, vec![spec.into()]))
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn ended_schedule_shows_its_last_run_unless_a_later_occurrence_was_dropped() {
         assert!(matches!(last, FinalState::Skipped { .. }));
         let shown = if level == NEWEST && !is_dropped { FinalState::Succeeded } else { last };
         assert_eq!(it.machine.tables().job_view(run.job).unwrap().unwrap().state, JobState::Ended(shown));
-        let reply = it.run(Command::Suspend(operation(run.job)));
+        let reply = it.run(Command::suspend(operation(run.job)));
         assert_eq!(reply, Reply::Operation(OperationReply::AlreadyFinished(run.job, shown)));
     }
 }
@@ -258,7 +258,7 @@ fn waiting_occurrence_yields_to_the_next_one_if_that_makes_up_for_it() {
         let mut it = Fixture::with_tracker_at(level);
         let job = it.submit(spec).job;
         let executing = it.only_push();
-        it.run(Command::Trigger(operation(job)));
+        it.run(Command::trigger(operation(job)));
         (0..3).for_each(|_| it.wait(60));
         assert!(it.active(executing.run).is_some());
         assert_eq!(Vec::from_iter(it.dispatch().iter().map(|push| push.run.number)), expected);

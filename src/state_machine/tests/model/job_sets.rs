@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raftsman_domain::{
-    JobId, JobSet, JobSpec, Millis, NodeGroup, OnConflict, RepeatSchedule, RunId, Schedule, TaskId, Timestamp,
+    JobId, JobSet, JobSpec, Millis, NodeGroup, OnConflict, RepeatSchedule, RunId, RunOverrides, Schedule,
+    TaskId, Timestamp,
 };
 
 use super::positions::{FinalProgress, Progress};
 use super::{Job, Model, Recurrence, Run, State, Upcoming};
-use crate::schema::command::{JobOperation, JobRef, TriggerWith};
+use crate::schema::command::{JobOperation, JobRef};
 use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, PruneJobs};
 use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::{OperationReply, Rejection, Reply, SubmitReply};
@@ -549,10 +550,10 @@ impl Model {
         reply
     }
 
-    pub(super) fn trigger_with(&mut self, command: &TriggerWith) -> Reply {
-        match self.apply_operation(&command.operation, Model::trigger) {
+    pub(super) fn trigger_with(&mut self, operation: &JobOperation, overrides: &Arc<RunOverrides>) -> Reply {
+        match self.apply_operation(operation, Model::trigger) {
             Reply::Operation(OperationReply::Triggered(run)) => {
-                self.run_mut(run).expect("the run is ready").overrides = Some(Arc::clone(&command.overrides));
+                self.run_mut(run).expect("the run is ready").overrides = Some(Arc::clone(overrides));
                 Reply::Operation(OperationReply::Triggered(run))
             }
             Reply::Operation(OperationReply::AlreadyReady(_) | OperationReply::AlreadyRunning(_)) => {

@@ -1,14 +1,16 @@
 //! Models outboxes: a row becomes a job once, and is remembered until `request_window` after its confirmed deletion.
 
+use std::sync::Arc;
+
+use raftsman_domain::JobSpec;
+
 use super::Model;
-use crate::Command;
-use crate::schema::outbox::{ConfirmOutbox, FromOutbox, OutboxRowState};
+use crate::schema::outbox::{ConfirmOutbox, OutboxRowState, OutboxRows};
 use crate::schema::reply::{Reply, SubmitReply};
 
 impl Model {
-    pub(super) fn submit_rows(&mut self, command: &FromOutbox) -> Reply {
-        let Command::Submit(submit) = command.inner.as_ref() else { unreachable!("it wraps a submit") };
-        let replies = command.rows.iter().zip(&submit.jobs).map(|(row, spec)| {
+    pub(super) fn submit_rows(&mut self, source: &OutboxRows, jobs: &[Arc<JobSpec>]) -> Reply {
+        let replies = source.rows.iter().zip(jobs).map(|(row, spec)| {
             let (reply, case) = match self.outbox_rows.get(row) {
                 Some(OutboxRowState::Submitted(_)) => (SubmitReply::KnownRow, "outbox row read again"),
                 Some(OutboxRowState::Deleted(_)) => (SubmitReply::KnownRow, "deleted outbox row came back"),
@@ -18,7 +20,7 @@ impl Model {
             if let SubmitReply::Conflict(_) = reply {
                 self.coverage("outbox row rejected");
             } else {
-                self.outbox_rows.insert(*row, OutboxRowState::Submitted(command.outbox.clone()));
+                self.outbox_rows.insert(*row, OutboxRowState::Submitted(source.outbox.clone()));
             }
             reply
         });

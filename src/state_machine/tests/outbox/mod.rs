@@ -8,20 +8,18 @@ use crate::fixture::Fixture;
 use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
 use crate::schema::command::{RequestKey, Submit};
 use crate::schema::level::V0_2_0;
-use crate::schema::outbox::{ConfirmOutbox, FromOutbox, OutboxRowId};
+use crate::schema::outbox::{ConfirmOutbox, OutboxRowId, OutboxRows};
 use crate::schema::reply::SubmitReply;
 use crate::schema::row::Row;
-use crate::tests::helpers::plain_job;
+use crate::tests::helpers::{plain_job, round_trip};
 use crate::{Command, Reply};
 
 const ROW: OutboxRowId = OutboxRowId { sequence: 7, random: [0xab; 16] };
 const DAY_SECONDS: u64 = 24 * 3600;
 
 fn from_outbox(rows: &[OutboxRowId], task: &str) -> Command {
-    let submit =
-        Submit { request: RequestKey::None, jobs: vec![Arc::new(plain_job(task))], rejected: Vec::new() };
-    let inner = Box::new(Command::Submit(submit));
-    Command::FromOutbox(FromOutbox { outbox: "shop".parse().unwrap(), rows: rows.to_vec(), inner })
+    let outbox = Some(Box::new(OutboxRows { outbox: "shop".parse().unwrap(), rows: rows.to_vec() }));
+    Command::Submit(Submit { outbox, ..Submit::new(RequestKey::None, vec![Arc::new(plain_job(task))]) })
 }
 
 fn confirm() -> Command {
@@ -57,11 +55,8 @@ fn outbox_row_is_known_until_request_window_after_its_confirmed_deletion() {
 fn golden_bytes_are_unchanged() {
     let (mut it, mut text) = (Fixture::new(), String::new());
     for command in [from_outbox(&[ROW], "a"), confirm()] {
-        text += &format!("{:x}\n", encode_command(&command));
-        assert_eq!(
-            (command.level(), decode_command(encode_command(&command))),
-            (V0_2_0, Ok(command.clone()))
-        );
+        text += &format!("{:x}\n", round_trip(&command));
+        assert_eq!(command.level(), V0_2_0);
         it.run(command);
         for (key, row) in
             it.rows().into_iter().filter(|(_, row)| matches!(row, Row::OutboxAge | Row::OutboxRow(_)))
@@ -71,7 +66,7 @@ fn golden_bytes_are_unchanged() {
         }
     }
     assert!(
-        decode_command(encode_command(&from_outbox(&[ROW, ROW], "a"))).is_err(),
+        decode_command(encode_command(&from_outbox(&[ROW, ROW], "a").into())).is_err(),
         "each row needs one job"
     );
     expect![[r#"

@@ -29,7 +29,7 @@ fn with_ended_members() -> Fixture {
     replica.play("at 1000 tick");
     replica.play("online w1 trade 9");
     let entry = replica.parse("at 1000 submit kept trade every=60000 , pruned trade every=60000");
-    let Command::Submit(submit) = &entry.commands[0] else { panic!("{entry:?}") };
+    let Command::Submit(submit) = &entry.commands[0].command else { panic!("{entry:?}") };
     let definition = |spec| JobDefinition::new(spec, Vec::new());
     let jobs = ApplyJobs {
         request: RequestKey::None,

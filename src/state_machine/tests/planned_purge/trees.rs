@@ -9,7 +9,7 @@ use raftsman_domain::{JobSpec, Labels, Millis, Step, Workflow};
 
 use super::Cluster;
 use crate::fixture::Fixture;
-use crate::schema::command::{RequestKey, Submit, TrackerOnlineWith};
+use crate::schema::command::{RequestKey, Submit, TrackerOnline};
 use crate::schema::key::tag;
 use crate::schema::level::NEWEST;
 use crate::schema::row::Row;
@@ -32,7 +32,7 @@ fn run_workflows(cluster: &mut Cluster, name: &str, workflows: usize, steps: usi
         Arc::new(spec)
     };
     let jobs = (0..workflows).map(job).collect();
-    let submit = Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() });
+    let submit = Command::Submit(Submit::new(RequestKey::None, jobs));
     for replica in [&mut cluster.leader, &mut cluster.verifier, &mut cluster.baseline] {
         replica.run(submit.clone());
     }
@@ -113,12 +113,13 @@ fn one_expire_removes_a_bounded_number_of_trees() {
 #[test]
 fn labels_survive_a_restart_and_expire_with_their_tasktracker() {
     let mut replica = Fixture::new();
-    let Command::TrackerOnline(online) = replica.parse("at 1 online w1 trade 1").commands.remove(0) else {
+    let Command::TrackerOnline(online) = replica.parse("at 1 online w1 trade 1").commands.remove(0).command
+    else {
         panic!("the line registers a TaskTracker");
     };
     let (group, identity) = (online.node_group.clone(), online.identity.clone());
     let labels = Labels::from([("zone".to_owned(), "eu".to_owned())]);
-    replica.run(Command::TrackerOnlineWith(TrackerOnlineWith { online, labels: labels.clone() }));
+    replica.run(Command::TrackerOnline(TrackerOnline { labels: Some(labels.clone()), ..online }));
     replica.reopen();
     assert_eq!(replica.machine.tables().indexes().tracker_labels(&group, &identity), Some(&labels));
     replica.play("offline w1 left");

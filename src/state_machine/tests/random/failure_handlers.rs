@@ -4,7 +4,7 @@ use raftsman_domain::{Action, JobSpec, Kind, RunId};
 
 use super::{Mix, Rng, Setup, Simulation, run_seed, run_seeds};
 use crate::Command;
-use crate::schema::command::{Complete, RequestKey, Retry, RetryTarget};
+use crate::schema::command::{Complete, RequestKey, Retry, RetryFrom, RetryTarget};
 
 pub(super) const HANDLER_KIND: &str = "failed";
 
@@ -62,7 +62,12 @@ impl Simulation {
         let failed = Vec::from_iter(active.filter_map(|job| Some(job.spec.extension.failure.as_ref()?.run)));
         let target = RetryTarget::Run(self.rng.pick(&failed).unwrap_or_default());
         vec![
-            Command::Retry(Retry { target, request: RequestKey::None, reason: String::new() }),
+            Command::Retry(Retry {
+                target,
+                request: RequestKey::None,
+                reason: String::new(),
+                from: RetryFrom::Failure,
+            }),
             self.dispatch(),
         ]
     }

@@ -1,6 +1,7 @@
 //! Replays logs of the differential test under a size limit.
 
 use super::{Mix, Rng, STEPS, Setup, Simulation};
+use crate::Envelope;
 use crate::fixture::Fixture;
 use crate::schema::command::{Command, LogEntry};
 
@@ -15,13 +16,13 @@ fn cleanup_enforces_the_size_limit_identically_on_all_replicas() {
         (0..STEPS).for_each(|_| simulation.step());
         let (mut memory, mut disk) = (Fixture::for_replay(), Fixture::for_replay());
         for (index, LogEntry { at, mut commands }) in simulation.memory.log.clone() {
-            for command in &mut commands {
+            for Envelope { command, .. } in &mut commands {
                 if let Command::SetLimits(set) = command {
                     set.limits.extension.finished_bytes_max = BYTES_MAX;
                 }
             }
             let (ends_with_cleanup, entry) =
-                (commands.last() == Some(&Command::Expire), LogEntry { at, commands });
+                (commands.last() == Some(&Command::Expire.into()), LogEntry { at, commands });
             exceeded += u32::from(ends_with_cleanup && memory.machine.tables().excess_history_bytes() > 0);
             assert_eq!(memory.apply_at(index, entry.clone()), disk.apply_at(index, entry.clone()));
             assert_eq!(memory.machine.digest(), disk.machine.digest(), "seed {seed}, after {entry:?}");

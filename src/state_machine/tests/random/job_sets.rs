@@ -8,7 +8,7 @@ use raftsman_domain::{
 };
 
 use super::{Mix, Setup, Simulation, run_seeds};
-use crate::schema::command::{Command, JobOperation, JobRef, RequestKey, Submit, TriggerWith};
+use crate::schema::command::{Command, JobOperation, JobRef, RequestKey, Submit, Trigger};
 use crate::schema::job_set::{ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs};
 use crate::schema::level::{Rule, SCHEDULE_SETS, URL_JOBS, V0_1_3};
 use crate::schema::reply::Rejection;
@@ -82,7 +82,7 @@ impl Simulation {
                 operation.request = request;
                 let params = BTreeMap::from([("day".to_owned(), self.at.to_string())]);
                 let overrides = Arc::new(RunOverrides { params, ..RunOverrides::default() });
-                vec![Command::TriggerWith(TriggerWith { operation, overrides }), self.dispatch()]
+                vec![Command::Trigger(Trigger { operation, overrides: Some(overrides) }), self.dispatch()]
             }
             _ => {
                 let name = AlarmTarget::new(self.rng.choose(&["ops", "mail"])).unwrap();
@@ -117,10 +117,10 @@ impl Simulation {
         let jobs = vec![Arc::new(JobSpec { on_conflict: OnConflict::Replace, ..JobSpec::clone(&spec) })];
         let mut commands = vec![
             command(MembershipChange::Join { prune_after }),
-            Command::Suspend(suspend),
+            Command::suspend(suspend),
             command(MembershipChange::Prune { undeclared_for: prune_after }),
             command(MembershipChange::Transfer(Declarer { set: JobSet::new("b").unwrap(), prune_after })),
-            Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }),
+            Command::Submit(Submit::new(RequestKey::None, jobs)),
         ];
         commands.retain(|_| self.rng.one_in(2));
         Some(commands).filter(|commands| !commands.is_empty())

@@ -9,17 +9,17 @@ use raftsman_domain::{
 };
 
 use super::{Mix, Simulation, group};
-use crate::schema::command::bulk::CancelJobs;
 use crate::schema::command::{
     Cancel, CancelWaiting, Command, JobOperation, JobRef, Retry, RetryTarget, Submit, Terminate, Update,
 };
+use crate::schema::command::{CancelJobs, RetryFrom};
 use crate::schema::level::V0_1_3;
 
 impl Simulation {
     pub(super) fn submit(&mut self) -> Command {
         let jobs = (0..=self.rng.below(3)).map(|_| Arc::new(self.spec())).collect();
         let rejected = (0..3).filter(|_| self.rng.one_in(9)).collect();
-        Command::Submit(Submit { request: self.request(), jobs, rejected })
+        Command::Submit(Submit { request: self.request(), jobs, rejected, outbox: None })
     }
 
     pub(super) fn spec(&mut self) -> JobSpec {
@@ -172,7 +172,7 @@ impl Simulation {
             });
         }
         let (request, job) = (self.request(), self.job_ref());
-        Command::Cancel(Cancel { request, job, reason: String::new() })
+        Command::Cancel(Cancel { request, job, reason: String::new(), rejects_approval: false })
     }
 
     pub(super) fn job(&mut self) -> JobId {
@@ -187,7 +187,7 @@ impl Simulation {
 
     pub(super) fn terminate(&mut self) -> Command {
         let run = if self.rng.one_in(3) { self.run() } else { self.execution().1 };
-        Command::Terminate(Terminate { request: self.request(), run, reason: String::new() })
+        Command::Terminate(Terminate { request: self.request(), run, reason: String::new(), cleanup: false })
     }
 
     pub(super) fn retry(&mut self) -> Command {
@@ -195,6 +195,11 @@ impl Simulation {
             true => RetryTarget::LastDead(self.job_ref()),
             false => RetryTarget::Run(self.run()),
         };
-        Command::Retry(Retry { target, request: self.request(), reason: String::new() })
+        Command::Retry(Retry {
+            target,
+            request: self.request(),
+            reason: String::new(),
+            from: RetryFrom::Failure,
+        })
     }
 }

@@ -6,7 +6,7 @@ use raftsman_domain::{JobSpec, Millis, OnConflict, RunId};
 
 use super::{EXPIRES, Mix, Setup, Simulation, run_seeds};
 use crate::schema::command::{
-    Command, Dismiss, Reclaim, ReclaimReason, Retry, RetryTarget, RunRef, SetLimits, Submit,
+    Command, Dismiss, Reclaim, ReclaimReason, Retry, RetryFrom, RetryTarget, RunRef, SetLimits, Submit,
 };
 use crate::schema::row::FinalState;
 use crate::tests::model::State;
@@ -41,8 +41,14 @@ impl Simulation {
                 let run = self.ended_run();
                 let next = RunId { number: run.number + 1, ..run };
                 let retries = [RetryTarget::Unresolved(run), RetryTarget::Run(next)];
-                let retry =
-                    |target| Command::Retry(Retry { request: self.request(), target, reason: String::new() });
+                let retry = |target| {
+                    Command::Retry(Retry {
+                        request: self.request(),
+                        target,
+                        reason: String::new(),
+                        from: RetryFrom::Failure,
+                    })
+                };
                 retries.map(retry).into()
             }
             8 | 9 => {
@@ -55,11 +61,7 @@ impl Simulation {
                 let id = self.job();
                 let same = self.model.jobs.get(&id).map(|job| JobSpec::clone(&job.spec));
                 let jobs = same.map(|spec| Arc::new(JobSpec { on_conflict: OnConflict::Replace, ..spec }));
-                vec![Command::Submit(Submit {
-                    request: self.request(),
-                    jobs: Vec::from_iter(jobs),
-                    rejected: Vec::new(),
-                })]
+                vec![Command::Submit(Submit::new(self.request(), Vec::from_iter(jobs)))]
             }
             12 => {
                 let mut limits = self.model.limits;

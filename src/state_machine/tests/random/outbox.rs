@@ -2,7 +2,7 @@
 
 use super::{Mix, Setup, Simulation, run_seeds};
 use crate::schema::command::{Command, RequestKey, Submit};
-use crate::schema::outbox::{ConfirmOutbox, FromOutbox, OutboxRowId};
+use crate::schema::outbox::{ConfirmOutbox, OutboxRowId, OutboxRows};
 
 #[test]
 #[ignore = "slow"]
@@ -26,9 +26,8 @@ impl Simulation {
         let Command::Submit(Submit { jobs, .. }) = self.submit() else { unreachable!("it is a submit") };
         let rows = jobs.iter().map(|_| self.outbox_row()).collect();
         let outbox = self.rng.choose(&["shop", "bank"]).parse().unwrap();
-        let inner =
-            Box::new(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
-        vec![Command::FromOutbox(FromOutbox { outbox, rows, inner }), self.dispatch()]
+        let outbox = Some(Box::new(OutboxRows { outbox, rows }));
+        vec![Command::Submit(Submit { outbox, ..Submit::new(RequestKey::None, jobs) }), self.dispatch()]
     }
 
     fn outbox_row(&mut self) -> OutboxRowId {

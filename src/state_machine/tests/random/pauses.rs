@@ -3,8 +3,8 @@
 use raftsman_domain::Timestamp;
 
 use super::{Mix, Setup, Simulation, group, run_seeds};
-use crate::schema::command::{Command, JobRef, PauseQueue, ResumeQueue};
-use crate::schema::pause::{ClusterPause, PauseCluster, PauseQueueUntil, ResumeCluster, SuspendWith};
+use crate::schema::command::{Command, JobRef, PauseQueue, ResumeQueue, Suspend};
+use crate::schema::pause::{ClusterPause, PauseCluster, ResumeCluster};
 
 #[test]
 #[ignore = "slow"]
@@ -27,8 +27,8 @@ impl Simulation {
         let scope = self.rng.choose(&ClusterPause::ALL);
         let command = match self.rng.below(12) {
             0 | 1 => {
-                let pause = PauseQueue { node_group: group(&mut self.rng), by, reason };
-                Command::PauseQueueUntil(PauseQueueUntil { pause, until: end })
+                let pause = PauseQueue { node_group: group(&mut self.rng), by, reason, until: None };
+                Command::PauseQueue(PauseQueue { until: Some(end), ..pause })
             }
             2 => Command::ResumeQueue(ResumeQueue { node_group: group(&mut self.rng) }),
             3 | 4 => Command::PauseCluster(PauseCluster { scope, by, reason, until }),
@@ -41,7 +41,7 @@ impl Simulation {
                     false => Vec::from_iter(active),
                 };
                 operation.job = self.rng.pick(&jobs).map_or(operation.job, JobRef::Id);
-                Command::SuspendWith(Box::new(SuspendWith { operation, by, until }))
+                Command::Suspend(Suspend { operation, by, until })
             }
         };
         vec![command, self.dispatch()]

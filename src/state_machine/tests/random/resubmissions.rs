@@ -31,7 +31,7 @@ impl Simulation {
         };
         let (node_group, task_id) = (old.node_group.clone(), old.task_id.clone());
         let spec = JobSpec { node_group, task_id, on_conflict: OnConflict::Ignore, ..self.spec() };
-        let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
+        let submit = Submit::new(RequestKey::None, vec![Arc::new(spec)]);
         vec![cancel(job), Command::Submit(submit), Command::Tick, self.dispatch()]
     }
 }

@@ -8,10 +8,11 @@ use raftsman_domain::{
 };
 
 use super::{Simulation, group};
+use crate::Envelope;
 use crate::schema::command::{
-    Audited, BizLog, Command, Complete, Completion, Deduplicated, Dispatch, DispatchOnly, Drain,
-    ExecutionLines, Fingerprint, OfflineReason, PauseQueue, Reclaim, ReclaimReason, ResumeQueue, RunClass,
-    SetSlots, TrackerOffline, TrackerOnline, Undrain,
+    BizLog, Command, Complete, Completion, Dispatch, Drain, ExecutionLines, Fingerprint, OfflineReason,
+    PauseQueue, Reclaim, ReclaimReason, RequestKey, ResumeQueue, RunClass, SetSlots, TrackerOffline,
+    TrackerOnline, Undrain,
 };
 use crate::schema::extension::CompletionExtension;
 use crate::schema::level::EXTENSIONS;
@@ -19,32 +20,29 @@ use crate::schema::level::Rule;
 use crate::tests::model::State;
 
 impl Simulation {
-    /// Generates a pause, drain or concurrency command, sometimes with a request id that may be reused.
-    pub(super) fn flow_control_command(&mut self) -> Command {
-        let operation = self.unwrapped_flow_control_command();
-        if !self.dedup_rng.one_in(3) {
-            return operation;
+    /// Gives some of the pause, drain and concurrency commands a request id that may be reused.
+    pub(super) fn envelope(&mut self, command: Command) -> Envelope {
+        use Command::{Drain, PauseQueue, ResumeQueue, SetSlots, Undrain};
+        let controls_flow =
+            matches!(command, PauseQueue(_) | ResumeQueue(_) | Drain(_) | Undrain(_) | SetSlots(_));
+        if !controls_flow || !self.dedup_rng.one_in(3) {
+            return command.into();
         }
         let id = RequestId::new(format!("once{}", self.dedup_rng.below(40))).unwrap();
-        let fingerprint = Fingerprint::of("held", format!("{operation:?}").as_bytes());
-        let operation =
-            Box::new(Command::Deduplicated(Deduplicated { id, fingerprint, inner: Box::new(operation) }));
+        let fingerprint = Fingerprint::of("held", format!("{command:?}").as_bytes());
+        let envelope = Envelope::from(command).with_request(RequestKey::Id { id, fingerprint });
         let actor = Actor { who: Principal::Owner, from: "::1".into() };
-        if self.dedup_rng.one_in(2) {
-            Command::Audited(Audited { actor, inner: operation })
-        } else {
-            *operation
-        }
+        if self.dedup_rng.one_in(2) { envelope.with_actor(actor) } else { envelope }
     }
 
-    fn unwrapped_flow_control_command(&mut self) -> Command {
+    pub(super) fn flow_control_command(&mut self) -> Command {
         let known: Vec<(NodeGroup, Identity)> = self.model.trackers.keys().cloned().collect();
         let rng = &mut self.rng;
         let unknown = (group(rng), Identity::new("w9").unwrap());
         let (node_group, identity) = rng.pick(&known).unwrap_or(unknown);
         let (by, reason) = ("ann".to_owned(), "why".to_owned());
         match rng.below(48) {
-            0 => Command::PauseQueue(PauseQueue { node_group: group(rng), by, reason }),
+            0 => Command::PauseQueue(PauseQueue { node_group: group(rng), by, reason, until: None }),
             1..=13 => Command::ResumeQueue(ResumeQueue { node_group: group(rng) }),
             14 => Command::Drain(Drain { node_group, identity, by, reason, leave: rng.one_in(2) }),
             15..=29 => Command::Undrain(Undrain { node_group, identity }),
@@ -62,13 +60,13 @@ impl Simulation {
     }
 
     pub(super) fn dispatch(&mut self) -> Command {
-        let dispatch = Dispatch { session: self.session(), runs_max: self.rng.below(6) as u32 };
+        let dispatch = Dispatch { session: self.session(), runs_max: self.rng.below(6) as u32, only: None };
         match dispatch.runs_max {
             3 if self.level >= EXTENSIONS => {
-                Command::DispatchOnly(DispatchOnly { dispatch, class: RunClass::Ordinary })
+                Command::Dispatch(Dispatch { only: Some(RunClass::Ordinary), ..dispatch })
             }
             5 if self.level >= EXTENSIONS => {
-                Command::DispatchOnly(DispatchOnly { dispatch, class: RunClass::SuspectedPoison })
+                Command::Dispatch(Dispatch { only: Some(RunClass::SuspectedPoison), ..dispatch })
             }
             _ => Command::Dispatch(dispatch),
         }
@@ -145,6 +143,7 @@ impl Simulation {
             kinds,
             held_executions,
             extension: Default::default(),
+            labels: None,
         })
     }
 

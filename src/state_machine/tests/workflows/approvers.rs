@@ -11,17 +11,16 @@ use super::data_flow::wrapped;
 use super::operations::{new_payload, review};
 use super::{job, name, nested, step, steps_of, workflow};
 use crate::fixture::Fixture;
-use crate::schema::codec::encode_command;
 use crate::schema::command::{
-    Audited, Cancel, JobOperation, JobRef, RequestKey, Retry, RetryTarget, Terminate, TriggerWith, Update,
+    Cancel, JobOperation, JobRef, RequestKey, Retry, RetryFrom, RetryTarget, Terminate, Trigger, Update,
 };
 use crate::schema::level::HEALTH;
 use crate::schema::reply::Rejection;
 use crate::schema::row::FinalState;
 use crate::schema::token::{NewToken, SetToken};
-use crate::schema::workflow::{Decision, RetrySteps, StepChoices, Verdict};
-use crate::tests::helpers::{cancel, operation, terminate};
-use crate::{Command, Reply};
+use crate::schema::workflow::{Decision, StepChoices, Verdict};
+use crate::tests::helpers::{cancel, operation, round_trip, terminate};
+use crate::{Command, Envelope, Reply};
 
 const APPROVERS: &str = "(ann, eve@example.com)";
 
@@ -29,12 +28,12 @@ fn restricted() -> Step {
     Step { approvers: vec!["ann".into(), "eve@example.com".into()], ..review() }
 }
 
-fn by_token(id: &str, name: &str, command: Command) -> Command {
+fn by_token(id: &str, name: &str, command: Command) -> Envelope {
     let who = Principal::Token { id: id.parse().unwrap(), name: name.into(), role: Role::Admin };
-    Command::Audited(Audited { actor: Actor { who, from: String::new() }, inner: Box::new(command) })
+    Envelope::from(command).with_actor(Actor { who, from: String::new() })
 }
 
-fn by(name: &str, command: Command) -> Command {
+fn by(name: &str, command: Command) -> Envelope {
     by_token("abcdefgh", name, command)
 }
 
@@ -44,19 +43,32 @@ fn update(job: JobId, patch: JobPatch) -> Command {
 }
 
 fn retry(run: RunId, rerun: &[&str], skip: &[&str]) -> Command {
-    let retry = Retry { request: RequestKey::None, target: RetryTarget::Run(run), reason: "urgent".into() };
+    let retry = Retry {
+        request: RequestKey::None,
+        target: RetryTarget::Run(run),
+        reason: "urgent".into(),
+        from: RetryFrom::Failure,
+    };
     let [rerun, skip] = [rerun, skip].map(|names| names.iter().map(|text| name(text)).collect());
-    Command::RetrySteps(RetrySteps { retry, steps: StepChoices { rerun, skip } })
+    Command::Retry(Retry { from: RetryFrom::Steps(StepChoices { rerun, skip }), ..retry })
 }
 
 fn reject(job: JobId) -> Command {
-    Command::Reject(Cancel { request: RequestKey::None, job: JobRef::Id(job), reason: "no".into() })
+    Command::Cancel(Cancel {
+        request: RequestKey::None,
+        job: JobRef::Id(job),
+        reason: "no".into(),
+        rejects_approval: true,
+    })
 }
 
 /// The commands that change the input of a child.
 fn edits(job: JobId) -> [Command; 2] {
     let overrides = Arc::new(RunOverrides { payload: Some("900".into()), ..RunOverrides::default() });
-    [Command::TriggerWith(TriggerWith { operation: operation(job), overrides }), update(job, new_payload())]
+    [
+        Command::Trigger(Trigger { operation: operation(job), overrides: Some(overrides) }),
+        update(job, new_payload()),
+    ]
 }
 
 /// The commands that can end a child or change its input.
@@ -66,7 +78,12 @@ fn detours(job: JobId) -> Vec<Command> {
         cancel(job),
         Command::Delete(operation(job)),
         terminate(run),
-        Command::StopWorkflow(Terminate { request: RequestKey::None, run, reason: String::new() }),
+        Command::Terminate(Terminate {
+            request: RequestKey::None,
+            run,
+            reason: String::new(),
+            cleanup: true,
+        }),
     ];
     stops.into_iter().chain(edits(job)).collect()
 }
@@ -75,7 +92,7 @@ impl Fixture {
     /// Asserts that neither an admin who is no approver nor an unauthenticated caller may make the command.
     #[track_caller]
     fn expect_refusal(&mut self, command: &Command) {
-        for command in [by("bob", command.clone()), command.clone()] {
+        for command in [by("bob", command.clone()), command.clone().into()] {
             let reply = self.run(command.clone());
             let is_refused =
                 matches!(&reply, Reply::Rejected(Rejection::OutOfScope(text)) if text.contains(APPROVERS));
@@ -104,7 +121,7 @@ fn only_an_approver_decides_or_changes_the_child() {
     let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![restricted(), step("pay", &["review"])]));
     let child = it.first_child(root, 0);
-    let decisions = [Command::Resume(operation(child)), Command::Trigger(operation(child)), reject(child)];
+    let decisions = [Command::Resume(operation(child)), Command::trigger(operation(child)), reject(child)];
     decisions.iter().chain(&detours(child)).for_each(|command| it.expect_refusal(command));
     assert_eq!((it.dispatch().len(), it.decision(root)), (0, None));
     it.run(by("ann", Command::Resume(operation(child))));
@@ -131,7 +148,7 @@ fn rejection_changes_nothing_after_a_decision() {
     assert_eq!(it.decision(root).map(|it| (it.verdict, it.reason)), Some((Verdict::Rejected, "no".into())));
     assert_eq!(it.run(by("ann", reject(child))), refusal(child, "was already rejected by bob"));
     assert_eq!(
-        format!("{:x}", encode_command(&reject("4.0".parse().unwrap()))),
+        format!("{:x}", round_trip(&reject("4.0".parse().unwrap()))),
         "c9010a000000000000000000fc00004000026e6f"
     );
 }
@@ -298,7 +315,7 @@ fn every_decision_is_recorded_and_outlives_the_child() {
     type Decide = fn(JobOperation) -> Command;
     let commands: [(Decide, Verdict); 3] = [
         (Command::Resume, Verdict::Approved),
-        (Command::Trigger, Verdict::Approved),
+        (Command::trigger, Verdict::Approved),
         (Command::Delete, Verdict::Rejected),
     ];
     for (command, verdict) in commands {

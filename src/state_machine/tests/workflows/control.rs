@@ -31,7 +31,7 @@ fn a_suspended_tree_starts_nothing_and_loses_nothing() {
     let mut it = Fixture::with_tracker();
     let root = it.submit(large_tree());
     let started = it.dispatch();
-    let suspend = Command::Suspend(operation(root.job));
+    let suspend = Command::suspend(operation(root.job));
     it.entry(vec![suspend.clone(), Command::Resume(operation(root.job)), suspend]);
     it.lose_tracker();
     assert!(!started.is_empty() && (0..5).all(|_| it.dispatch().is_empty()));
@@ -99,7 +99,7 @@ fn a_tree_that_is_suspended_or_held_survives_a_restore_and_waits_for_a_resume() 
         let root = it.submit(large_tree());
         assert!(!it.dispatch().is_empty());
         if missed == MissedPolicy::Skip {
-            it.run(Command::Suspend(operation(root.job)));
+            it.run(Command::suspend(operation(root.job)));
         }
         restore(&mut it, missed);
         let is_held = it.machine.tables().job_row(root.job).unwrap().unwrap().is_held();

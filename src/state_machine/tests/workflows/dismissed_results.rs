@@ -6,12 +6,11 @@ use raftsman_domain::{Action, JobSpec, Millis, RepeatSchedule, RunId, Schedule};
 use super::{job, step};
 use crate::fixture::Fixture;
 use crate::query::failures::FailureState;
-use crate::schema::codec::{decode_command, encode_command};
 use crate::schema::command::Complete;
 use crate::schema::level::V0_1_3;
 use crate::schema::row::{FinalState, Row};
 use crate::schema::workflow::StepChoices;
-use crate::tests::helpers::{completion, plain_job};
+use crate::tests::helpers::{completion, plain_job, round_trip};
 use crate::{Command, Key};
 
 impl Fixture {
@@ -41,12 +40,12 @@ fn dismissed_result_fails_its_run_quietly_and_the_run_can_be_retried() {
     assert_eq!((it.final_state(run), it.ended(run).extension.dismissed), (FinalState::Failed, true));
     assert!(!it.has_had_an_alarm() && !it.is_open(run));
 
-    let bytes = encode_command(&command);
+    let bytes = round_trip(&command);
     expect![
         "ff030000007d01000a011f0000000000000001fc00004000fc00003000000105706c61696e096469736b2066756c6c0000"
     ]
     .assert_eq(&format!("{bytes:x}"));
-    assert_eq!((command.level(), decode_command(bytes)), (V0_1_3, Ok(command)));
+    assert_eq!(command.level(), V0_1_3);
 
     let retry = it.retry(run, StepChoices::default());
     it.finish_with(retry, |_| Action::ExecuteFailed);

@@ -12,7 +12,7 @@ use crate::tests::helpers::{operation, plain_job};
 fn duration_of(spec: JobSpec, level: u32) -> Option<Millis> {
     let mut it = Fixture::with_tracker_at(level);
     let id = it.submit(spec.into_on_demand()).job;
-    it.run(Command::Trigger(operation(id)));
+    it.run(Command::trigger(operation(id)));
     while let Some(push) = it.dispatch().pop() {
         if push.spec.extension.parent.is_none() {
             it.emit(&push, 0..0, Some(workflow(vec![step("next", &[])])));

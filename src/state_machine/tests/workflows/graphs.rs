@@ -123,7 +123,7 @@ fn an_approval_waits_without_a_slot() {
     let mut it = Fixture::with_tracker();
     let root = it.submit(job(vec![Step { approval: true, ..Step::new(name("ask")) }, step("b", &["ask"])]));
     // Resuming the workflow must not grant the approval.
-    it.run(Command::Suspend(operation(root.job)));
+    it.run(Command::suspend(operation(root.job)));
     it.run(Command::Resume(operation(root.job)));
     assert!(it.dispatch().is_empty());
     it.run(Command::Resume(operation(it.first_child(root, 0))));

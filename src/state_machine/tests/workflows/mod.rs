@@ -31,10 +31,10 @@ use raftsman_domain::{
 };
 
 use crate::fixture::Fixture;
-use crate::schema::command::{Complete, RequestKey, Retry, RetryTarget, SetLimits};
+use crate::schema::command::{Complete, RequestKey, Retry, RetryFrom, RetryTarget, SetLimits};
 use crate::schema::limits::Limits;
 use crate::schema::reply::Push;
-use crate::schema::workflow::{Emit, RetrySteps, StepChoices, StepState, WorkflowId, WorkflowRow};
+use crate::schema::workflow::{Emit, StepChoices, StepState, WorkflowId, WorkflowRow};
 use crate::tests::helpers::{completion, plain_job};
 use crate::{Command, Key, Reply};
 
@@ -105,8 +105,13 @@ impl Fixture {
     }
 
     fn try_retry(&mut self, run: RunId, steps: StepChoices) -> Reply {
-        let retry = Retry { request: RequestKey::None, target: RetryTarget::Run(run), reason: String::new() };
-        self.run(Command::RetrySteps(RetrySteps { retry, steps }))
+        let retry = Retry {
+            request: RequestKey::None,
+            target: RetryTarget::Run(run),
+            reason: String::new(),
+            from: RetryFrom::Failure,
+        };
+        self.run(Command::Retry(Retry { from: RetryFrom::Steps(steps), ..retry }))
     }
 
     pub(super) fn retry(&mut self, run: RunId, steps: StepChoices) -> RunId {

@@ -77,11 +77,12 @@ fn a_timeout_runs_nested_cleanup_from_the_inside_out() {
 fn a_stop_cleans_up_despite_a_suspension_and_can_be_resumed() {
     for (mut it, mut run) in started(&migration()) {
         for _ in 0..2 {
-            it.run(Command::Suspend(operation(run.job)));
-            it.run(Command::StopWorkflow(Terminate {
+            it.run(Command::suspend(operation(run.job)));
+            it.run(Command::Terminate(Terminate {
                 request: RequestKey::None,
                 run,
                 reason: String::new(),
+                cleanup: true,
             }));
             assert_eq!(steps_of(&it.finish(run)), ["unlock", "page"]);
             assert_eq!(it.final_state(run), FinalState::Failed);
@@ -95,7 +96,7 @@ fn a_stop_cleans_up_despite_a_suspension_and_can_be_resumed() {
 fn a_suspended_workflow_ends_at_its_timeout() {
     let spec = JobSpec { run_timeout: TEN_SECONDS, ..job(vec![step("a", &[]), step("b", &["a"])]) };
     for (mut it, root) in started(&spec) {
-        it.run(Command::Suspend(operation(root.job)));
+        it.run(Command::suspend(operation(root.job)));
         it.wait(10);
         assert_eq!(it.final_state(root), FinalState::Dead);
     }
@@ -135,7 +136,7 @@ fn a_replacement_withdraws_pending_and_later_approvals() {
         it.submit(JobSpec { on_conflict: OnConflict::Replace, ..job(vec![step("new", &[])]) });
         let push = it.start("pack");
         it.complete(&push, Action::ExecuteSuccess);
-        assert_rejected(&it.run(Command::Trigger(operation(it.first_child(root, 3)))), "replaced");
+        assert_rejected(&it.run(Command::trigger(operation(it.first_child(root, 3)))), "replaced");
         it.wait(1);
         assert_eq!(it.final_state(root), FinalState::Failed);
         it.start("new");
@@ -171,7 +172,7 @@ fn at_level_17_a_pruned_workflow_can_be_resumed() {
     let Reply::Applied(applied) = it.run(Command::ApplyJobs(apply)) else { panic!("the apply failed") };
     let job = applied[0].job.unwrap();
     it.wait(1);
-    it.run(Command::Suspend(operation(job)));
+    it.run(Command::suspend(operation(job)));
     it.run(Command::PruneJobs(PruneJobs {
         request: RequestKey::None,
         set: set(),
@@ -219,7 +220,12 @@ fn corrected_work_needs_a_new_approval_but_tuning_does_not() {
 #[test]
 fn an_operator_chooses_if_a_new_approval_would_repeat_work() {
     let (mut it, root) = dead_in("mail");
-    it.run(Command::PauseQueue(PauseQueue { node_group: group(), by: String::new(), reason: String::new() }));
+    it.run(Command::PauseQueue(PauseQueue {
+        node_group: group(),
+        by: String::new(),
+        reason: String::new(),
+        until: None,
+    }));
     let overtaken = it.retry(root, StepChoices::default());
     update(&mut it, root, new_payload());
     it.run(Command::ResumeQueue(ResumeQueue { node_group: group() }));

@@ -157,7 +157,7 @@ impl Trial {
                 }
                 3 => {
                     is_suspended = true;
-                    self.it.run(Command::Suspend(operation(run.job)));
+                    self.it.run(Command::suspend(operation(run.job)));
                 }
                 4..=7 if is_suspended => {
                     is_suspended = false;

@@ -10,7 +10,7 @@ use raftsman_domain::{
 use crate::Command;
 use crate::fixture::Fixture;
 use crate::query::backfills;
-use crate::schema::command::{RequestKey, Submit, TriggerWith};
+use crate::schema::command::{RequestKey, Submit, Trigger};
 use crate::schema::guard::Guard;
 use crate::tests::helpers::{operation, update};
 
@@ -40,7 +40,7 @@ fn workflow(step: Step) -> JobSpec {
 }
 
 fn submit(job: JobSpec) -> Command {
-    Command::Submit(Submit { request: RequestKey::None, jobs: vec![Arc::new(job)], rejected: Vec::new() })
+    Command::Submit(Submit::new(RequestKey::None, vec![Arc::new(job)]))
 }
 
 impl Fixture {
@@ -74,7 +74,7 @@ fn input_of_a_script_step_cannot_be_changed() {
         let id = fixture.submit(workflow(step(kind, ""))).job;
         for command in [
             update(id, JobPatch { payload: Some("echo".into()), ..JobPatch::default() }),
-            Command::TriggerWith(TriggerWith { operation: operation(id), overrides: Arc::default() }),
+            Command::Trigger(Trigger { operation: operation(id), overrides: Some(Arc::default()) }),
             submit(JobSpec { on_conflict: OnConflict::Replace, ..job("own") }),
         ] {
             assert_eq!(fixture.denies(&command), expected, "{command:?}");
@@ -114,6 +114,6 @@ fn backfill_cannot_be_pointed_at_a_job_with_a_foreign_approval() {
             &(Timestamp::ZERO..Timestamp::ZERO),
         );
         let backfill = fixture.submit(backfill).job;
-        assert_eq!(fixture.denies(&Command::Trigger(operation(backfill))), expected);
+        assert_eq!(fixture.denies(&Command::trigger(operation(backfill))), expected);
     }
 }

@@ -7,13 +7,13 @@ use raftsman_domain::{Action, Children, JobPatch, JobSpec, RequestId, Step};
 
 use super::{fan_out, job, name, step, steps_of};
 use crate::fixture::Fixture;
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
+use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{Fingerprint, RequestKey, Submit};
 use crate::schema::level::{LONG_IDS, SECRET_PAYLOADS};
 use crate::schema::reply::UpdateReply;
 use crate::schema::row::Row;
 use crate::schema::workflow::StepChoices;
-use crate::tests::helpers::{plain_job, update};
+use crate::tests::helpers::{plain_job, round_trip, update};
 use crate::{Command, Reply};
 
 fn secret(mut spec: JobSpec) -> JobSpec {
@@ -28,7 +28,7 @@ fn lifting(payload: Option<&'static str>) -> JobPatch {
 }
 
 fn submit(request: RequestKey, spec: JobSpec) -> Command {
-    Command::Submit(Submit { request, jobs: vec![Arc::new(spec)], rejected: Vec::new() })
+    Command::Submit(Submit::new(request, vec![Arc::new(spec)]))
 }
 
 #[test]
@@ -77,9 +77,9 @@ fn golden_bytes_are_unchanged() {
         (submit(RequestKey::None, plain_job(&long)), LONG_IDS),
         (submit(key, plain_job("a")), LONG_IDS),
     ] {
-        let bytes = encode_command(&command);
+        let bytes = round_trip(&command);
         text += &format!("{bytes:x}\n");
-        assert_eq!((command.level(), decode_command(bytes)), (level, Ok(command)));
+        assert_eq!(command.level(), level);
     }
     expect![[r#"
         ff030000007d010002013d000000070000000001016105747261646505706c61696e186170706c69636174696f6e2f6f637465742d73747265616d00c8000000fb307500000100fb60ea0000000000030000006b6579

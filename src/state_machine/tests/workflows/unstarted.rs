@@ -64,7 +64,8 @@ fn shards_that_missed_the_start_deadline_run_only_in_a_retry() {
 fn all_shards_run_if_one_has_met_the_start_deadline() {
     let mut it = Fixture::with_tracker();
     let run = it.submit(three_shards_with_a_deadline());
-    let first = pushes(it.run(Command::Dispatch(Dispatch { session: it.session(), runs_max: 1 })));
+    let first =
+        pushes(it.run(Command::Dispatch(Dispatch { session: it.session(), runs_max: 1, only: None })));
     it.wait(6);
     it.complete(&first[0], Action::ExecuteSuccess);
     assert_eq!(it.finish(run).len(), 2);
@@ -82,6 +83,7 @@ fn a_nested_broadcast_leaves_out_trackers_that_lack_a_needed_kind() {
             kinds: kinds.iter().map(|kind| kind.parse().unwrap()).collect(),
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         }));
         let steps =
             vec![step("stop", &[]), step("start", &["stop"]), step_when(When::Failure, "mail", &["start"])];

@@ -25,13 +25,14 @@ fn printing_shards(count: u64) -> (Fixture, RunId) {
         kinds: Vec::new(),
         held_executions: Vec::new(),
         extension: Default::default(),
+        labels: None,
     };
     let Reply::Online(session) = it.run(Command::TrackerOnline(online)) else { panic!("no session") };
-    let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
+    let submit = Submit::new(RequestKey::None, vec![Arc::new(spec)]);
     let Reply::Submitted(replies) = it.run(Command::Submit(submit)) else { panic!("no submit") };
     let SubmitReply::Accepted(job) = replies[0] else { panic!("{replies:?}") };
     it.run(Command::Tick);
-    it.run(Command::Dispatch(Dispatch { session, runs_max: SHARDS }));
+    it.run(Command::Dispatch(Dispatch { session, runs_max: SHARDS, only: None }));
     let line = |number: u64| BizLogLine {
         at: it.now + Millis::new(if number.is_multiple_of(7) { number - 5 } else { number }),
         level: BizLogLevel::Info,

@@ -2,7 +2,7 @@
 
 use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::pb;
-use raftsman_state_machine::schema::command::bulk::CancelJobs;
+use raftsman_state_machine::schema::command::CancelJobs;
 use raftsman_state_machine::schema::limits::CANCEL_WAITING_MAX;
 use raftsman_state_machine::{Command, Reply};
 use tokio::time::Instant;

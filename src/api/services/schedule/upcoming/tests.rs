@@ -13,9 +13,9 @@ use raftsman_state_machine::fixture::Fixture;
 use raftsman_state_machine::query::listing::upcoming::BATCH_JOBS_MAX;
 use raftsman_state_machine::schema::calendar::SetCalendar;
 use raftsman_state_machine::schema::command::{
-    Complete, Completion, Dispatch, JobOperation, JobRef, PauseQueue, Plan, RequestKey, Submit, TrackerOnline,
+    Complete, Completion, Dispatch, JobOperation, JobRef, PauseQueue, Plan, RequestKey, Submit, Suspend,
+    TrackerOnline,
 };
-use raftsman_state_machine::schema::pause::{PauseQueueUntil, SuspendWith};
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::{Row, SkipReason};
 use raftsman_state_machine::{Command, Key, Reply};
@@ -69,6 +69,7 @@ impl World {
                 kinds: Vec::new(),
                 held_executions: Vec::new(),
                 extension: Default::default(),
+                labels: None,
             }));
             let Reply::Online(session) = reply else { panic!("{reply:?}") };
             session
@@ -84,11 +85,7 @@ impl World {
 
     fn submit(&mut self, spec: JobSpec) -> JobId {
         let (group, task) = (spec.node_group.clone(), spec.task_id.clone());
-        self.run(Command::Submit(Submit {
-            request: RequestKey::None,
-            jobs: vec![Arc::new(spec)],
-            rejected: Vec::new(),
-        }));
+        self.run(Command::Submit(Submit::new(RequestKey::None, vec![Arc::new(spec)])));
         self.fixture.machine.tables().find_job(&group, &task).unwrap().expect("the job is accepted")
     }
 
@@ -109,14 +106,18 @@ impl World {
             expected_revision: 0,
             reason: "audit".into(),
         };
-        self.run(Command::SuspendWith(Box::new(SuspendWith { operation, by: "ann".into(), until })));
+        self.run(Command::Suspend(Suspend { operation, by: "ann".into(), until }));
     }
 
     fn pause(&mut self, until: Option<Timestamp>) {
-        let pause =
-            PauseQueue { node_group: GROUPS[1].parse().unwrap(), by: "ann".into(), reason: "upgrade".into() };
+        let pause = PauseQueue {
+            node_group: GROUPS[1].parse().unwrap(),
+            by: "ann".into(),
+            reason: "upgrade".into(),
+            until: None,
+        };
         self.run(match until {
-            Some(until) => Command::PauseQueueUntil(PauseQueueUntil { pause, until }),
+            Some(until) => Command::PauseQueue(PauseQueue { until: Some(until), ..pause }),
             None => Command::PauseQueue(pause),
         });
     }
@@ -153,7 +154,7 @@ impl World {
         commands.extend(
             self.sessions
                 .iter()
-                .map(|session| Command::Dispatch(Dispatch { session: *session, runs_max: 1000 })),
+                .map(|session| Command::Dispatch(Dispatch { session: *session, runs_max: 1000, only: None })),
         );
         for reply in self.fixture.entry(commands) {
             let Reply::Dispatched(dispatched) = reply else { continue };
@@ -456,11 +457,7 @@ fn every_job_is_listed_once_across_batches_and_captures() {
             (number.is_multiple_of(100) || number + 1 == total).then(|| "ann".parse().unwrap());
         Arc::new(spec)
     };
-    world.run(Command::Submit(Submit {
-        request: RequestKey::None,
-        jobs: (0..total).map(spec).collect(),
-        rejected: Vec::new(),
-    }));
+    world.run(Command::Submit(Submit::new(RequestKey::None, (0..total).map(spec).collect())));
     let request = pb::ListUpcomingRunsRequest { owner: "ann".into(), page_size: 1000, ..Default::default() };
     let tasks: Vec<usize> =
         world.upcoming(request.clone()).iter().map(|run| run.task_id.parse().unwrap()).collect();

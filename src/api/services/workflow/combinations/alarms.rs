@@ -202,11 +202,16 @@ impl Cluster {
                 self.change_gate(set(GateLimits { total_rate: Some(name(rate)), ..limits }));
             }
             ["job", "terminate", run] => {
-                self.apply(Command::Terminate(Terminate { request, run: name(run), reason }));
+                self.apply(Command::Terminate(Terminate { request, run: name(run), reason, cleanup: false }));
                 self.complete(|_| Some(raftsman_domain::Action::ExecuteFailed));
             }
             ["job", "cancel", job] => {
-                _ = self.apply(Command::Cancel(Cancel { request, job: JobRef::Id(name(job)), reason }))
+                _ = self.apply(Command::Cancel(Cancel {
+                    request,
+                    job: JobRef::Id(name(job)),
+                    reason,
+                    rejects_approval: false,
+                }))
             }
             ["job", "approve", parent, step] => {
                 let tables = self.machine.tables();

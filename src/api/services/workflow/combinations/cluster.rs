@@ -7,14 +7,15 @@ use std::sync::Arc;
 
 use raftsman_domain::{Action, JobId, JobSpec, Kind, Labels, Millis, Outcome, RunId, SessionId, Timestamp};
 use raftsman_state_machine::schema::command::{
-    Complete, Completion, Dispatch, RaiseLevel, RequestKey, ResumeQueue, Submit, TrackerOnline,
-    TrackerOnlineWith, Undrain,
+    Complete, Completion, Dispatch, RaiseLevel, RequestKey, ResumeQueue, Submit, TrackerOnline, Undrain,
 };
 use raftsman_state_machine::schema::extension::OnlineExtension;
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
 use raftsman_state_machine::schema::row::{ActiveRun, JobRow};
 use raftsman_state_machine::schema::workflow::{Emit, WorkflowId};
-use raftsman_state_machine::{Command, EmptyBaseStore, LogEntry, Order, Reply, RunView, StateMachine};
+use raftsman_state_machine::{
+    Command, EmptyBaseStore, Envelope, LogEntry, Order, Reply, RunView, StateMachine,
+};
 
 use super::Case;
 use super::checkpoints::{SIGNAL, signal};
@@ -49,7 +50,7 @@ pub(super) fn name<T: FromStr<Err: Debug>>(text: &str) -> T {
 }
 
 pub(super) fn submit(job: JobSpec) -> Command {
-    Command::Submit(Submit { request: RequestKey::None, jobs: vec![Arc::new(job)], rejected: Vec::new() })
+    Command::Submit(Submit::new(RequestKey::None, vec![Arc::new(job)]))
 }
 
 impl Cluster {
@@ -71,9 +72,9 @@ impl Cluster {
         cluster
     }
 
-    pub(super) fn apply(&mut self, command: Command) -> Reply {
+    pub(super) fn apply(&mut self, command: impl Into<Envelope>) -> Reply {
         self.now = self.now + Millis::new(1);
-        let entry = LogEntry { at: self.now, commands: vec![command] };
+        let entry = LogEntry::new(self.now, [command]);
         self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap().replies.remove(0)
     }
 
@@ -90,8 +91,9 @@ impl Cluster {
                 process: self.machine.applied_index(),
                 ..OnlineExtension::default()
             },
+            labels: None,
         };
-        let reply = self.apply(Command::TrackerOnlineWith(TrackerOnlineWith { online, labels }));
+        let reply = self.apply(Command::TrackerOnline(TrackerOnline { labels: Some(labels), ..online }));
         let Reply::Online(session) = reply else { panic!("{reply:?}") };
         self.session = session;
     }
@@ -111,7 +113,8 @@ impl Cluster {
     }
 
     pub(super) fn dispatch(&mut self) {
-        let reply = self.apply(Command::Dispatch(Dispatch { session: self.session, runs_max: SLOTS }));
+        let reply =
+            self.apply(Command::Dispatch(Dispatch { session: self.session, runs_max: SLOTS, only: None }));
         let Reply::Dispatched(dispatched) = reply else { return };
         for push in dispatched.pushes {
             self.check_push(&push);

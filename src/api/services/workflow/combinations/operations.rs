@@ -7,16 +7,16 @@ use raftsman_domain::{
 };
 use raftsman_state_machine::schema::checkpoint::CheckpointOperation;
 use raftsman_state_machine::schema::command::{
-    Audited, Cancel, Dismiss, JobOperation, JobRef, RequestKey, Retry, RetryTarget, RunRef, Terminate,
-    TriggerWith, Update,
+    Cancel, Dismiss, JobOperation, JobRef, RequestKey, Retry, RetryFrom, RetryTarget, RunRef, Terminate,
+    Trigger, Update,
 };
 use raftsman_state_machine::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
 use raftsman_state_machine::schema::level::{CHECKPOINTS, SCHEDULE_SETS};
 use raftsman_state_machine::schema::reply::{OperationReply, UpdateReply};
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::schema::schedule_set::{ChangeScheduleSet, MembershipChange, ScheduleRef};
-use raftsman_state_machine::schema::workflow::{RetrySteps, StepChoices};
-use raftsman_state_machine::{Command, Reply, RunState, RunView};
+use raftsman_state_machine::schema::workflow::StepChoices;
+use raftsman_state_machine::{Command, Envelope, Reply, RunState, RunView};
 
 use super::checkpoints::{SIGNAL, WAIT, signal};
 use super::cluster::{APPROVER, Cluster, HOUR, name, submit};
@@ -48,23 +48,34 @@ impl Cluster {
         let command = match operation {
             Operation::Cancel => cancel(job),
             Operation::CancelChild => cancel(child.job),
-            Operation::RejectChild => Command::Reject(Cancel { request, job: JobRef::Id(child.job), reason }),
+            Operation::RejectChild => Command::Cancel(Cancel {
+                request,
+                job: JobRef::Id(child.job),
+                reason,
+                rejects_approval: true,
+            }),
             Operation::CancelSibling => cancel(of_step(&["sibling"]).job),
-            Operation::Terminate => Command::Terminate(Terminate { request, run: root, reason }),
-            Operation::TerminateChild => Command::Terminate(Terminate { request, run: child, reason }),
-            Operation::Stop => Command::StopWorkflow(Terminate { request, run: root, reason }),
-            Operation::StopGroup => Command::StopWorkflow(Terminate { request, run: group, reason }),
-            Operation::Suspend => Command::Suspend(on(job)),
-            Operation::SuspendChild => Command::Suspend(on(child.job)),
-            Operation::SuspendGroup => Command::Suspend(on(group.job)),
+            Operation::Terminate => {
+                Command::Terminate(Terminate { request, run: root, reason, cleanup: false })
+            }
+            Operation::TerminateChild => {
+                Command::Terminate(Terminate { request, run: child, reason, cleanup: false })
+            }
+            Operation::Stop => Command::Terminate(Terminate { request, run: root, reason, cleanup: true }),
+            Operation::StopGroup => {
+                Command::Terminate(Terminate { request, run: group, reason, cleanup: true })
+            }
+            Operation::Suspend => Command::suspend(on(job)),
+            Operation::SuspendChild => Command::suspend(on(child.job)),
+            Operation::SuspendGroup => Command::suspend(on(group.job)),
             Operation::Resume => Command::Resume(on(job)),
             Operation::ResumeChild => return self.release(child.job, Command::Resume),
-            Operation::Trigger => Command::Trigger(on(job)),
-            Operation::TriggerChild => return self.release(child.job, Command::Trigger),
+            Operation::Trigger => Command::trigger(on(job)),
+            Operation::TriggerChild => return self.release(child.job, Command::trigger),
             Operation::TriggerWith => {
                 let params = [("day".to_owned(), "sunday".to_owned())].into();
                 let overrides = Arc::new(RunOverrides { params, ..RunOverrides::default() });
-                Command::TriggerWith(TriggerWith { operation: on(job), overrides })
+                Command::Trigger(Trigger { operation: on(job), overrides: Some(overrides) })
             }
             Operation::Delete => Command::Delete(on(job)),
             Operation::DeleteChild => Command::Delete(on(child.job)),
@@ -121,9 +132,10 @@ impl Cluster {
             }
             Operation::Signal => signal(root, SIGNAL),
             Operation::SignalChild => signal(child, SIGNAL),
-            Operation::RetryFromStart => {
-                Command::RetryFromStart(retry(RetryTarget::LastDead(JobRef::Id(job))))
-            }
+            Operation::RetryFromStart => Command::Retry(Retry {
+                from: RetryFrom::Start,
+                ..retry(RetryTarget::LastDead(JobRef::Id(job)))
+            }),
             Operation::Dispatch => return self.dispatch(),
             Operation::Succeed => {
                 self.execute(Action::ExecuteSuccess);
@@ -159,7 +171,7 @@ impl Cluster {
         if self.case.has_approvers && matches!(reply, Reply::Rejected(_)) {
             let who = Principal::Token { id: name("abcdefgh"), name: APPROVER.into(), role: Role::Operator };
             let actor = Actor { who, from: String::new() };
-            reply = self.apply(Command::Audited(Audited { actor, inner: Box::new(command(on(job))) }));
+            reply = self.apply(Envelope::from(command(on(job))).with_actor(actor));
         }
         if let Reply::Operation(OperationReply::Resumed(_) | OperationReply::Triggered(_)) = reply {
             self.approved.extend(shown);
@@ -219,9 +231,9 @@ impl Cluster {
             Operation::Skip => StepChoices { skip: names, rerun: Vec::new() },
             _ => StepChoices { rerun: names, skip: Vec::new() },
         };
-        Command::RetrySteps(RetrySteps {
-            retry: retry(target.unwrap_or(RetryTarget::LastDead(JobRef::Id(job)))),
-            steps,
+        Command::Retry(Retry {
+            from: RetryFrom::Steps(steps),
+            ..retry(target.unwrap_or(RetryTarget::LastDead(JobRef::Id(job))))
         })
     }
 }
@@ -231,20 +243,14 @@ fn aborted_job(command: &Command) -> Option<JobId> {
     use Command as C;
     match command {
         C::Cancel(Cancel { job: JobRef::Id(job), .. }) => Some(*job),
-        C::Terminate(terminate) => Some(terminate.run.job),
+        C::Terminate(terminate) => (!terminate.cleanup).then_some(terminate.run.job),
         C::Cancel(_)
-        | C::Reject(_)
-        | C::StopWorkflow(_)
         | C::Submit(_)
         | C::Retry(_)
-        | C::RetrySteps(_)
-        | C::RetryFromStart(_)
         | C::Signal(_)
         | C::Suspend(_)
-        | C::SuspendWith(_)
         | C::Resume(_)
         | C::Trigger(_)
-        | C::TriggerWith(_)
         | C::Delete(_)
         | C::Update(_)
         | C::Dismiss(_)
@@ -253,11 +259,9 @@ fn aborted_job(command: &Command) -> Option<JobId> {
         | C::PruneJobs(_) => None,
         C::ClientOpen(_)
         | C::TrackerOnline(_)
-        | C::TrackerOnlineWith(_)
         | C::TrackerOffline(_)
         | C::TrackerStopping(_)
         | C::Dispatch(_)
-        | C::DispatchOnly(_)
         | C::Return(_)
         | C::Complete(_)
         | C::Reclaim(_)
@@ -266,7 +270,6 @@ fn aborted_job(command: &Command) -> Option<JobId> {
         | C::Overtake(_)
         | C::CancelWaiting(_)
         | C::CancelJobs(_)
-        | C::InBulk(_)
         | C::BizLog(_)
         | C::Expire
         | C::Purge(_)
@@ -277,7 +280,6 @@ fn aborted_job(command: &Command) -> Option<JobId> {
         | C::FeedbackDrop(_)
         | C::DeleteGroup(_)
         | C::PauseQueue(_)
-        | C::PauseQueueUntil(_)
         | C::PauseCluster(_)
         | C::ResumeCluster(_)
         | C::ResumeQueue(_)
@@ -289,13 +291,7 @@ fn aborted_job(command: &Command) -> Option<JobId> {
         | C::AlarmsNotified(_)
         | C::SilenceAlarm(_)
         | C::RaiseLevel(_)
-        | C::Deduplicated(_)
         | C::SetToken(_)
-        | C::Audited(_)
-        | C::Guarded(_)
-        | C::Conditional(_)
-        | C::IfHolder(_)
-        | C::FromOutbox(_)
         | C::ConfirmOutbox(_)
         | C::Note(_)
         | C::SetTarget(_)
@@ -323,11 +319,16 @@ fn on(job: JobId) -> JobOperation {
 }
 
 fn cancel(job: JobId) -> Command {
-    Command::Cancel(Cancel { request: RequestKey::None, job: JobRef::Id(job), reason: String::new() })
+    Command::Cancel(Cancel {
+        request: RequestKey::None,
+        job: JobRef::Id(job),
+        reason: String::new(),
+        rejects_approval: false,
+    })
 }
 
 fn retry(target: RetryTarget) -> Retry {
-    Retry { request: RequestKey::None, target, reason: String::new() }
+    Retry { request: RequestKey::None, target, reason: String::new(), from: RetryFrom::Failure }
 }
 
 fn update(job: JobId, patch: JobPatch) -> Command {

@@ -75,7 +75,9 @@ impl Cluster {
             }
             State::Suspended => self.perform(Operation::Suspend),
             State::ChildSuspended => self.perform(Operation::SuspendChild),
-            State::GroupPaused => _ = self.apply(Command::PauseQueue(PauseQueue { node_group, by, reason })),
+            State::GroupPaused => {
+                _ = self.apply(Command::PauseQueue(PauseQueue { node_group, by, reason, until: None }))
+            }
             State::Offline => {
                 _ = self
                     .apply(Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent }))
@@ -178,9 +180,10 @@ impl Cluster {
                     traits: worker.extension.traits,
                     ..OnlineExtension::default()
                 },
+                labels: None,
             }));
             let Reply::Online(session) = reply else { panic!("{reply:?}") };
-            self.apply(Command::Dispatch(Dispatch { session, runs_max: 1 }));
+            self.apply(Command::Dispatch(Dispatch { session, runs_max: 1, only: None }));
         }
     }
 

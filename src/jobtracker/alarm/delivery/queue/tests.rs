@@ -233,7 +233,7 @@ impl World {
     }
 
     fn apply(&mut self, command: Command) {
-        let entry = LogEntry { at: self.now, commands: vec![command] };
+        let entry = LogEntry::new(self.now, [command]);
         self.fixture.apply(entry);
     }
 }

@@ -13,7 +13,7 @@ impl Harness {
             Arc::new(JobSpec { task_id: format!("{}{n}", spec.task_id).parse().unwrap(), ..spec.clone() })
         };
         for jobs in Vec::from_iter((0..count).map(job)).chunks(1000) {
-            let submit = Submit { request: RequestKey::None, jobs: jobs.to_vec(), rejected: Vec::new() };
+            let submit = Submit::new(RequestKey::None, jobs.to_vec());
             self.apply(0, Command::Submit(submit));
         }
     }
@@ -71,7 +71,15 @@ fn search_reads_no_cancelled_run() {
     harness.submit_many(300, &one_shot("flood"));
     for n in 0..300 {
         let job = JobRef::Id(harness.run_of(&format!("flood{n}"), 0).job);
-        harness.apply(2, Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }));
+        harness.apply(
+            2,
+            Command::Cancel(Cancel {
+                request: RequestKey::None,
+                job,
+                reason: String::new(),
+                rejects_approval: false,
+            }),
+        );
     }
     let (found, rows_after) = harness.search_on_disk(2);
     assert_eq!(
@@ -92,7 +100,10 @@ mod beyond_limits {
         while harness.fixture.machine.tables().indexes().due(Timestamp::ZERO).next().is_some() {
             harness.apply(0, Command::Tick);
         }
-        harness.apply(0, Command::Dispatch(Dispatch { session: "1.0".parse().unwrap(), runs_max: 1 }));
+        harness.apply(
+            0,
+            Command::Dispatch(Dispatch { session: "1.0".parse().unwrap(), runs_max: 1, only: None }),
+        );
         harness.end_runs(1, Action::ExecuteFailed);
         let (found, _) = harness.search_on_disk(1);
         assert_eq!((tasks(&found), found.is_incomplete), (vec![("load", "failed")], true));

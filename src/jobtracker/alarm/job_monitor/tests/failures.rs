@@ -3,7 +3,9 @@
 use raftsman_domain::{Backoff, RunOverrides};
 use raftsman_state_machine::query::backfills::{backfill_job, description};
 use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, WriteCheckpoint};
-use raftsman_state_machine::schema::command::{JobOperation, Retry, RetryTarget, Terminate, TriggerWith};
+use raftsman_state_machine::schema::command::{
+    JobOperation, Retry, RetryFrom, RetryTarget, Terminate, Trigger,
+};
 use raftsman_state_machine::schema::level::CHECKPOINTS;
 
 use super::*;
@@ -35,7 +37,7 @@ impl Harness {
         let operation =
             JobOperation { request: RequestKey::None, job, expected_revision: 0, reason: String::new() };
         let overrides = Arc::new(RunOverrides { payload: Some(customer.into()), ..RunOverrides::default() });
-        self.apply(second, Command::TriggerWith(TriggerWith { operation, overrides }));
+        self.apply(second, Command::Trigger(Trigger { operation, overrides: Some(overrides) }));
     }
 }
 
@@ -52,8 +54,15 @@ fn failed_jobs_outlast_their_alarm_until_they_are_dismissed_retried_or_corrected
     assert_eq!(harness.codes(602), [("failed", 2)]);
     for (number, action, open) in [(0, Action::ExecuteFailed, 2), (1, Action::ExecuteSuccess, 1)] {
         let target = RetryTarget::Run(harness.run_of("b", number));
-        harness
-            .apply(603, Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+        harness.apply(
+            603,
+            Command::Retry(Retry {
+                request: RequestKey::None,
+                target,
+                reason: String::new(),
+                from: RetryFrom::Failure,
+            }),
+        );
         harness.execute(603, action, "invalid VAT number");
         assert_eq!(harness.codes(603), [("failed", open)]);
     }
@@ -169,7 +178,15 @@ fn withdrawing_a_retry_that_has_begun_leaves_the_failure_open() {
     harness.submit(daily_with_one_retry());
     harness.execute(0, Action::ExecuteFailed, "");
     let target = RetryTarget::Run(harness.run_of("load", 0));
-    harness.apply(1, Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+    harness.apply(
+        1,
+        Command::Retry(Retry {
+            request: RequestKey::None,
+            target,
+            reason: String::new(),
+            from: RetryFrom::Failure,
+        }),
+    );
     harness.start_runs(1);
     let (execution, run) = harness.fixture.machine.tables().indexes().executing_after(None).next().unwrap();
     let operation = CheckpointOperation::Result("5000".into());
@@ -179,7 +196,15 @@ fn withdrawing_a_retry_that_has_begun_leaves_the_failure_open() {
     );
     harness.end_runs(1, Action::ExecuteLater);
     assert_eq!(harness.raised_rules(), ["job_failed"]);
-    harness.apply(2, Command::Terminate(Terminate { request: RequestKey::None, run, reason: String::new() }));
+    harness.apply(
+        2,
+        Command::Terminate(Terminate {
+            request: RequestKey::None,
+            run,
+            reason: String::new(),
+            cleanup: false,
+        }),
+    );
     assert_eq!(harness.codes(2), [("failed", 1)]);
     assert_eq!(harness.raised_rules(), ["job_failed"]);
     harness.dismiss(2, "load", 1);

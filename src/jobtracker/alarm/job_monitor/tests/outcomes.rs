@@ -14,13 +14,26 @@ impl Harness {
         let run = self.run_of(task, 0);
         self.apply(
             second,
-            Command::Terminate(Terminate { request: RequestKey::None, run, reason: String::new() }),
+            Command::Terminate(Terminate {
+                request: RequestKey::None,
+                run,
+                reason: String::new(),
+                cleanup: false,
+            }),
         );
     }
 
     fn cancel(&mut self, second: u64, run: RunId) {
         let job = JobRef::Id(run.job);
-        self.apply(second, Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }));
+        self.apply(
+            second,
+            Command::Cancel(Cancel {
+                request: RequestKey::None,
+                job,
+                reason: String::new(),
+                rejects_approval: false,
+            }),
+        );
     }
 
     fn reject(&mut self, second: u64) {
@@ -197,8 +210,12 @@ fn problem_does_not_quote_the_pause_of_another_node_group() {
     let mut harness = Harness::new();
     let step = Step { node_group: Some("legal".parse().unwrap()), ..work("check") };
     harness.submit(with_steps(repeating("close", 10, None), vec![step]));
-    let pause =
-        PauseQueue { node_group: "legal".parse().unwrap(), by: "ann".into(), reason: "lawsuit".into() };
+    let pause = PauseQueue {
+        node_group: "legal".parse().unwrap(),
+        by: "ann".into(),
+        reason: "lawsuit".into(),
+        until: None,
+    };
     harness.apply(0, Command::PauseQueue(pause));
     harness.apply(0, Command::Tick);
     harness.apply(10, Command::Tick);

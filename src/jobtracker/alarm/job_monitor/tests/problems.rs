@@ -27,7 +27,7 @@ impl Harness {
         let job = JobRef::Key("trade".parse().unwrap(), task.parse().unwrap());
         let operation =
             JobOperation { request: RequestKey::None, job, expected_revision: 0, reason: String::new() };
-        self.apply(second, Command::Trigger(operation));
+        self.apply(second, Command::trigger(operation));
     }
 }
 
@@ -92,7 +92,15 @@ fn a_thousand_jobs_behind_one_gate_share_an_alarm_that_outlasts_its_first_job() 
         view::job_rows(harness.fixture.machine.tables()).unwrap().values().next().unwrap().id
     };
     let (first_id, job) = (id(&harness), JobRef::Key("trade".parse().unwrap(), "t0".parse().unwrap()));
-    harness.apply(62, Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }));
+    harness.apply(
+        62,
+        Command::Cancel(Cancel {
+            request: RequestKey::None,
+            job,
+            reason: String::new(),
+            rejects_approval: false,
+        }),
+    );
     harness.evaluate(122);
     assert!(harness.text().starts_with("job t1 "), "{}", harness.text());
     assert_eq!(id(&harness), first_id, "a new id would notify again");
@@ -318,7 +326,7 @@ fn schedule_behind_a_run_that_does_not_execute_gets_a_command_that_fits_that_run
             let job = JobRef::Key("trade".parse().unwrap(), "ahead".parse().unwrap());
             let operation =
                 JobOperation { request: RequestKey::None, job, expected_revision: 0, reason: String::new() };
-            harness.apply(1, Command::Suspend(operation));
+            harness.apply(1, Command::suspend(operation));
         }
         harness.submit(JobSpec { rely_on_previous_cycle: !overlaps, ..gated(repeating("behind", 40, None)) });
         harness.apply(0, Command::Tick);

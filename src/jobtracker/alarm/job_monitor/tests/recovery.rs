@@ -2,7 +2,7 @@
 
 use raftsman_domain::CloseFailures;
 use raftsman_state_machine::query::failures::FailureState;
-use raftsman_state_machine::schema::command::{JobOperation, Retry, RetryTarget};
+use raftsman_state_machine::schema::command::{JobOperation, Retry, RetryFrom, RetryTarget};
 
 use super::*;
 
@@ -80,7 +80,7 @@ fn manual_runs_neither_close_failures_nor_are_closed() {
     let trigger =
         JobOperation { request: RequestKey::None, job, expected_revision: 0, reason: String::new() };
     for (second, action) in [(1, Action::ExecuteFailed), (2, Action::ExecuteSuccess)] {
-        harness.apply(second, Command::Trigger(trigger.clone()));
+        harness.apply(second, Command::trigger(trigger.clone()));
         harness.finish_next(second, action, "");
     }
     assert_eq!(harness.open_runs(0..3), [0, 1]);
@@ -89,7 +89,15 @@ fn manual_runs_neither_close_failures_nor_are_closed() {
 
     // A closed run can still be retried, and the retry's failure needs a person.
     let target = RetryTarget::Run(harness.run_of("load", 0));
-    harness.apply(11, Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+    harness.apply(
+        11,
+        Command::Retry(Retry {
+            request: RequestKey::None,
+            target,
+            reason: String::new(),
+            from: RetryFrom::Failure,
+        }),
+    );
     harness.finish_next(11, Action::ExecuteFailed, "");
     harness.finish_next(20, Action::ExecuteSuccess, "");
     assert_eq!(harness.open_runs(0..6), [1, 4]);

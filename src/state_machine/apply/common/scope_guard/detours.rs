@@ -49,29 +49,26 @@ impl Guard {
                 let rule = "a signal needs the right to update the revisions that the job's runs still use";
                 Ok(explained(rejection, rule).or(self.check_ancestors(rows, job)?))
             }
-            (Command::Trigger(_), Some((_, job))) => self.check_backfilled_job(rows, job),
-            (Command::TriggerWith(_), Some((_, job))) => {
+            (Command::Trigger(it), Some((_, job))) if it.overrides.is_none() => {
+                self.check_backfilled_job(rows, job)
+            }
+            (Command::Trigger(_), Some((_, job))) => {
                 Ok(self.check_ancestors(rows, job)?.or(self.check_backfilled_job(rows, job)?))
             }
-            (Command::StopWorkflow(stop), Some(_)) => {
+            (Command::Terminate(stop), Some(_)) if stop.cleanup => {
                 let rejection = running_spec(rows, stop.run)?.and_then(|job| self.check_scope_of_steps(&job));
                 Ok(explained(rejection, "stopping a workflow with its cleanup needs the scope of its steps"))
             }
-            (Command::Retry(retry) | Command::RetryFromStart(retry), Some(job)) => {
-                self.check_retry(rows, job, retry, &StepChoices::default())
+            (Command::Retry(retry), Some(job)) => {
+                self.check_retry(rows, job, retry, retry.from.choices().unwrap_or(&StepChoices::default()))
             }
-            (Command::RetrySteps(it), Some(job)) => self.check_retry(rows, job, &it.retry, &it.steps),
             // The workflow continues after a child has ended, so this would reject the approvals within the child.
-            (
-                Command::Cancel(_) | Command::Reject(_) | Command::Terminate(_) | Command::Delete(_),
-                Some((_, job)),
-            ) => {
+            (Command::Cancel(_) | Command::Terminate(_) | Command::Delete(_), Some((_, job))) => {
                 let rejection = job.extension.parent.as_ref().and_then(|_| self.check_scope_of_steps(job));
                 Ok(explained(rejection, "stopping a child needs the scope of its steps"))
             }
             (
                 Command::Suspend(_)
-                | Command::SuspendWith(_)
                 | Command::Resume(_)
                 | Command::Dismiss(_)
                 | Command::PruneJobs(_)

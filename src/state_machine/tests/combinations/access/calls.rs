@@ -7,20 +7,19 @@ use raftsman_domain::{
     SecretParams, Step, TaskId, Timestamp,
 };
 
-use super::coverage::TOKEN_CALLS;
+use super::coverage::{Call, TOKEN_CALLS};
 use super::definitions::{HANDLER, MARK, SECRET_NAME, SPAWN, group, plain_job, step, workflow};
 use super::world::{SIGNAL, World};
 use crate::query::backfills::{self, backfill_job};
 use crate::schema::checkpoint::Signal;
 use crate::schema::command::{
-    Cancel, Dismiss, JobRef, RequestKey, Retry, RetryTarget, RunRef, Submit, Terminate, TriggerWith, Update,
+    Cancel, Dismiss, JobRef, RequestKey, Retry, RetryFrom, RetryTarget, RunRef, Submit, Suspend, Terminate,
+    Trigger, Update,
 };
-use crate::schema::command_table::CommandKind as Kind;
 use crate::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
 use crate::schema::level::{CHECKPOINTS, Rule, V0_2_0};
-use crate::schema::pause::SuspendWith;
 use crate::schema::schedule_set::{ChangeScheduleSet, MembershipChange, ScheduleRef};
-use crate::schema::workflow::{RetrySteps, StepChoices};
+use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{cancel, operation, terminate};
 use crate::{Command, Order};
 
@@ -34,10 +33,10 @@ impl World {
         let (run, likely) = if active.contains(&newest) {
             (
                 self.dice.pick(&active),
-                [Kind::Update, Kind::Update, Kind::Resume, Kind::Resume, Kind::TriggerWith],
+                [Call::Update, Call::Update, Call::Resume, Call::Resume, Call::TriggerWith],
             )
         } else {
-            (newest, [Kind::RetrySteps, Kind::RetrySteps, Kind::Retry, Kind::Trigger, Kind::TriggerWith])
+            (newest, [Call::RetrySteps, Call::RetrySteps, Call::Retry, Call::Trigger, Call::TriggerWith])
         };
         let kind = if self.dice.one_in(3) { self.dice.pick(TOKEN_CALLS) } else { self.dice.pick(&likely) };
         let (request, reason, job) = (RequestKey::None, String::new(), run.job);
@@ -49,12 +48,12 @@ impl World {
         let mut details = run.to_string();
         let uses_checkpoints = self.dice.seed % 2 == 1 && self.fixture.machine.feature_level() >= CHECKPOINTS;
         let command = match kind {
-            Kind::Submit => {
+            Call::Submit => {
                 let jobs = vec![Arc::new(self.submission(root)?)];
-                Command::Submit(Submit { request, jobs, rejected: Vec::new() })
+                Command::Submit(Submit::new(request, jobs))
             }
-            Kind::ApplyJobs => apply(self.definition()),
-            Kind::PruneJobs if self.dice.seed % 2 == 1 => {
+            Call::ApplyJobs => apply(self.definition()),
+            Call::PruneJobs if self.dice.seed % 2 == 1 => {
                 // The call is rare, so it prefers a job that is outside the scope.
                 let scope = self.token.guard().scope;
                 let is_outside = |job: &JobId| self.spec(*job).is_some_and(|spec| !scope.has_job(&spec));
@@ -68,17 +67,17 @@ impl World {
                 let jobs = vec![ScheduleRef { node_group, task_id, job, revision: row.revision }];
                 Command::ChangeScheduleSet(ChangeScheduleSet { set: job_set(), change, jobs })
             }
-            Kind::PruneJobs => {
+            Call::PruneJobs => {
                 let spec = self.spec(job)?;
                 let tasks = vec![(spec.node_group.clone(), spec.task_id.clone())];
                 Command::PruneJobs(PruneJobs { request, set: job_set(), reason, tasks })
             }
-            Kind::Update => {
+            Call::Update => {
                 let (field, patch) = self.patch();
                 details = format!("{field} of {job}");
                 update(job, patch)
             }
-            Kind::TriggerWith if uses_checkpoints && active.contains(&run) => {
+            Call::TriggerWith if uses_checkpoints && active.contains(&run) => {
                 let (job, number) = (JobRef::Id(job), Some(run.number));
                 Command::Signal(Box::new(Signal {
                     request,
@@ -88,41 +87,38 @@ impl World {
                     payload: MARK.into(),
                 }))
             }
-            Kind::Retry if uses_checkpoints => Command::RetryFromStart(Retry { request, target, reason }),
-            Kind::TriggerWith => {
+            Call::Retry if uses_checkpoints => {
+                Command::Retry(Retry { request, target, reason, from: RetryFrom::Start })
+            }
+            Call::TriggerWith => {
                 let params = [("mode".to_owned(), MARK.to_owned())].into();
                 let overrides =
                     Arc::new(RunOverrides { payload: Some(MARK.into()), content_type: None, params });
-                Command::TriggerWith(TriggerWith { operation: operation(job), overrides })
+                Command::Trigger(Trigger { operation: operation(job), overrides: Some(overrides) })
             }
-            Kind::RetrySteps => {
+            Call::RetrySteps => {
                 let steps = self.choices();
                 details = format!("{run} {steps:?}");
-                Command::RetrySteps(RetrySteps { retry: Retry { request, target, reason }, steps })
+                Command::Retry(Retry { request, target, reason, from: RetryFrom::Steps(steps) })
             }
-            Kind::Retry => Command::Retry(Retry { request, target, reason }),
-            Kind::Dismiss => Command::Dismiss(Dismiss { request, run: RunRef::Id(run), reason }),
-            Kind::StopWorkflow => Command::StopWorkflow(Terminate { request, run, reason }),
-            Kind::Terminate => terminate(run),
-            Kind::Cancel if uses_checkpoints && self.fixture.machine.feature_level() >= V0_2_0 => {
-                Command::Reject(Cancel { request, job: JobRef::Id(job), reason })
+            Call::Retry => Command::Retry(Retry { request, target, reason, from: RetryFrom::Failure }),
+            Call::Dismiss => Command::Dismiss(Dismiss { request, run: RunRef::Id(run), reason }),
+            Call::StopWorkflow => Command::Terminate(Terminate { request, run, reason, cleanup: true }),
+            Call::Terminate => terminate(run),
+            Call::Cancel if uses_checkpoints && self.fixture.machine.feature_level() >= V0_2_0 => {
+                Command::Cancel(Cancel { request, job: JobRef::Id(job), reason, rejects_approval: true })
             }
-            Kind::Cancel => cancel(job),
-            Kind::Suspend
+            Call::Cancel => cancel(job),
+            Call::Suspend
                 if uses_checkpoints
                     && Rule::PausesCanEnd.applies_at(self.fixture.machine.feature_level()) =>
             {
-                Command::SuspendWith(Box::new(SuspendWith {
-                    operation: operation(job),
-                    by: "ann".into(),
-                    until: None,
-                }))
+                Command::Suspend(Suspend { operation: operation(job), by: "ann".into(), until: None })
             }
-            Kind::Suspend => Command::Suspend(operation(job)),
-            Kind::Resume => Command::Resume(operation(job)),
-            Kind::Trigger => Command::Trigger(operation(job)),
-            Kind::Delete => Command::Delete(operation(job)),
-            other => panic!("the test cannot generate {other:?} yet"),
+            Call::Suspend => Command::suspend(operation(job)),
+            Call::Resume => Command::Resume(operation(job)),
+            Call::Trigger => Command::trigger(operation(job)),
+            Call::Delete => Command::Delete(operation(job)),
         };
         Some((command, details))
     }

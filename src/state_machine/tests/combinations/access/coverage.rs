@@ -4,15 +4,20 @@
 use raftsman_domain::extension::JobExtension;
 use raftsman_domain::{JobSpec, Step, Workflow};
 
+use crate::Command;
+use crate::schema::command::{Retry, RetryFrom};
 use crate::schema::command_table::CommandKind;
 use crate::schema::job_set::DefinitionExtension;
 
 macro_rules! classify_commands {
-    (token: $($called:ident)*; variants: $($variant:ident)*; others: $($other:ident)*;) => {
-        /// The commands with which a submitter changes jobs.
-        pub(super) const TOKEN_CALLS: &[CommandKind] = &[$(CommandKind::$called),*];
-        /// These sometimes replace a similar call. A longer `TOKEN_CALLS` would change the cases of recorded seeds.
-        const VARIANTS: &[CommandKind] = &[$(CommandKind::$variant),*];
+    (token: $($called:ident)*; with_options: $($option:ident)*; variants: $($variant:ident)*; others: $($other:ident)*;) => {
+        /// A command with which a submitter changes jobs, or one with an option that needs other rights.
+        #[derive(Clone, Copy, Debug)]
+        pub(super) enum Call {
+            $($called,)*
+            $($option,)*
+        }
+        pub(super) const TOKEN_CALLS: &[Call] = &[$(Call::$called,)* $(Call::$option,)*];
         const _: fn(CommandKind) = |kind| match kind {
             $(CommandKind::$called)|* | $(CommandKind::$variant)|* | $(CommandKind::$other)|* => {}
         };
@@ -20,18 +25,32 @@ macro_rules! classify_commands {
 }
 
 classify_commands! {
-    token:
-        Submit Cancel Terminate Retry Suspend Resume Trigger Delete Update Dismiss ApplyJobs PruneJobs
-        TriggerWith RetrySteps StopWorkflow;
-    variants: ChangeScheduleSet Signal RetryFromStart SuspendWith Reject;
+    token: Submit Cancel Terminate Retry Suspend Resume Trigger Delete Update Dismiss ApplyJobs PruneJobs;
+    with_options: TriggerWith RetrySteps StopWorkflow;
+    variants: ChangeScheduleSet Signal;
     // These change no job, or come from operators, TaskTrackers or the leader.
     others:
         ClientOpen TrackerOnline TrackerOffline Dispatch Return Complete Reclaim Plan Tick BizLog Expire
         SetLimits AckFeedback FeedbackFailed FeedbackRetry FeedbackDrop DeleteGroup Stats PauseQueue
-        ResumeQueue Drain Undrain SetSlots SetAlarms AlarmsNotified SilenceAlarm RaiseLevel Deduplicated
-        SetToken Audited Note Purge Guarded DispatchOnly SetTarget SetJobAlarms Emit TrackerOnlineWith
-        ChangeGate SetCalendar TrackerStopping Conditional Checkpoint Overtake CancelWaiting InBulk CancelJobs IfHolder
-        PauseQueueUntil PauseCluster ResumeCluster FromOutbox ConfirmOutbox;
+        ResumeQueue Drain Undrain SetSlots SetAlarms AlarmsNotified SilenceAlarm RaiseLevel
+        SetToken Note Purge SetTarget SetJobAlarms Emit ChangeGate SetCalendar TrackerStopping Checkpoint Overtake
+        CancelWaiting CancelJobs PauseCluster ResumeCluster ConfirmOutbox;
+}
+
+/// These sometimes replace a similar call. A longer `TOKEN_CALLS` would change the cases of recorded seeds.
+const VARIANTS: [&str; 5] = ["ChangeScheduleSet", "Signal", "RetryFromStart", "SuspendWith", "Reject"];
+
+/// Returns the name of the call or variant that generates the command.
+pub(super) fn name_of(command: &Command) -> String {
+    match command {
+        Command::Trigger(it) if it.overrides.is_some() => "TriggerWith".into(),
+        Command::Retry(Retry { from: RetryFrom::Steps(_), .. }) => "RetrySteps".into(),
+        Command::Retry(Retry { from: RetryFrom::Start, .. }) => "RetryFromStart".into(),
+        Command::Terminate(it) if it.cleanup => "StopWorkflow".into(),
+        Command::Suspend(it) if it.has_details() => "SuspendWith".into(),
+        Command::Cancel(it) if it.rejects_approval => "Reject".into(),
+        _ => format!("{:?}", command.kind()),
+    }
 }
 
 const _: fn(DefinitionExtension) =
@@ -40,8 +59,9 @@ const _: fn(DefinitionExtension) =
 pub(super) fn states_to_reach() -> impl Iterator<Item = String> {
     let calls = TOKEN_CALLS
         .iter()
-        .chain(VARIANTS)
-        .flat_map(|kind| ["permitted", "denied"].map(|result| format!("{kind:?} {result}")));
+        .map(|call| format!("{call:?}"))
+        .chain(VARIANTS.map(String::from))
+        .flat_map(|name| ["permitted", "denied"].map(|result| format!("{name} {result}")));
     calls.chain(
         ["chosen input", "render", "review", "deploy", "returned", "cleanup"]
             .map(|what| format!("{what} ran")),

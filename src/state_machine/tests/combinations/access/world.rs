@@ -17,14 +17,14 @@ use super::definitions::{
 use super::{Checks, Dice, Fault};
 use crate::fixture::Fixture;
 use crate::schema::checkpoint::{CheckpointOperation, CheckpointReply, WriteCheckpoint};
-use crate::schema::command::{Complete, Completion, Dispatch, Guarded, TrackerOnline};
+use crate::schema::command::{Complete, Completion, Dispatch, Terminate, TrackerOnline};
 use crate::schema::job_set::JobDefinition;
 use crate::schema::level::CHECKPOINTS;
 use crate::schema::reply::{Push, Rejection, UpdateReply};
 use crate::schema::row::{ActiveRun, Row};
 use crate::schema::workflow::Emit;
 use crate::tests::helpers::{cancel, operation};
-use crate::{Command, Key, Reply};
+use crate::{Command, Envelope, Key, Reply};
 
 const SLOTS: u32 = 16;
 pub(super) const SIGNAL: &str = "input";
@@ -88,17 +88,18 @@ impl World {
         if command.level() > self.fixture.machine.feature_level() {
             return;
         }
-        let (kind, pending, target) = (command.kind(), self.pending_approvals(), command.target_job());
+        let (kind, pending, target) =
+            (super::coverage::name_of(&command), self.pending_approvals(), command.target_job());
         let is_stop = matches!(
             command,
-            Command::Cancel(_) | Command::Reject(_) | Command::Terminate(_) | Command::Delete(_)
+            Command::Cancel(_) | Command::Terminate(Terminate { cleanup: false, .. }) | Command::Delete(_)
         );
         let Some(reply) = self.call(command) else {
-            self.reached.insert(format!("{kind:?} denied"));
+            self.reached.insert(format!("{kind} denied"));
             return;
         };
-        self.reached.insert(format!("{kind:?} permitted"));
-        self.story.push(format!("token: {kind:?} {details} -> {reply:?}"));
+        self.reached.insert(format!("{kind} permitted"));
+        self.story.push(format!("token: {kind} {details} -> {reply:?}"));
         self.note_new_roots();
         let still_pending = self.pending_approvals();
         for (_, root) in pending.iter().filter(|approval| !still_pending.contains(approval)) {
@@ -110,15 +111,13 @@ impl World {
     }
 
     /// Takes the path of a JobTracker. Returns `None` for a denial.
-    fn call(&mut self, mut command: Command) -> Option<Reply> {
+    fn call(&mut self, command: Command) -> Option<Reply> {
         let guard = self.token.guard();
         if guard.check_request(&command).is_some() {
             return None;
         }
-        if guard.depends_on_state(&command) {
-            command = Command::Guarded(Guarded { guard, inner: Box::new(command) });
-        }
-        let reply = self.run(command);
+        let guard = guard.depends_on_state(&command).then(|| Arc::new(guard));
+        let reply = self.run(Envelope { guard, ..command.into() });
         (!matches!(reply, Reply::Rejected(Rejection::OutOfScope(_) | Rejection::NoJobInScope(_))))
             .then_some(reply)
     }
@@ -157,7 +156,7 @@ impl World {
         let commands = self
             .sessions
             .iter()
-            .map(|session| Command::Dispatch(Dispatch { session: *session, runs_max: SLOTS }));
+            .map(|session| Command::Dispatch(Dispatch { session: *session, runs_max: SLOTS, only: None }));
         for reply in self.entry(commands.collect()) {
             let Reply::Dispatched(dispatched) = reply else { panic!("{reply:?}") };
             for push in &dispatched.pushes {
@@ -290,17 +289,18 @@ impl World {
             kinds: Vec::from_iter(kind.map(|kind| kind.parse().unwrap())),
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         }));
         let Reply::Online(session) = reply else { panic!("{reply:?}") };
         session
     }
 
     /// The tick lets the command take effect on children.
-    fn run(&mut self, command: Command) -> Reply {
-        self.entry(vec![command, Command::Tick]).remove(0)
+    fn run(&mut self, command: impl Into<Envelope>) -> Reply {
+        self.entry(vec![command.into(), Command::Tick.into()]).remove(0)
     }
 
-    fn entry(&mut self, commands: Vec<Command>) -> Vec<Reply> {
+    fn entry(&mut self, commands: Vec<impl Into<Envelope>>) -> Vec<Reply> {
         self.fixture.advance_ms(1);
         self.fixture.entry(commands)
     }

@@ -14,7 +14,7 @@ use crate::query::lookup::LogEvent;
 use crate::schema::checkpoint::{CheckpointOperation, WriteCheckpoint};
 use crate::schema::command::{
     BizLog, Complete, Completion, Dispatch, ExecutionLines, Reclaim, ReclaimReason, RequestKey, Submit,
-    TrackerOnline, TrackerOnlineWith, TriggerWith,
+    TrackerOnline, Trigger,
 };
 use crate::schema::reply::{OperationReply, Push, SubmitReply};
 use crate::schema::row::{FinalState, Row};
@@ -131,15 +131,16 @@ impl Cluster {
             kinds: Vec::new(),
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         };
-        let online = Command::TrackerOnlineWith(TrackerOnlineWith { online, labels: offered_labels() });
+        let online = Command::TrackerOnline(TrackerOnline { labels: Some(offered_labels()), ..online });
         fixture.run(online);
         Cluster { fixture, busy_until: START, operations: Vec::new() }
     }
 
     pub(super) fn submit(&mut self, job: JobSpec) -> RunId {
         job.check().unwrap_or_else(|errors| panic!("{errors:?} in {job:#?}"));
-        let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(job)], rejected: Vec::new() };
+        let submit = Submit::new(RequestKey::None, vec![Arc::new(job)]);
         let reply = self.apply(vec![Command::Submit(submit)]);
         let Reply::Submitted(replies) = &reply else { panic!("{reply:?}") };
         let SubmitReply::Accepted(job) = replies[0] else { panic!("{reply:?}") };
@@ -149,7 +150,7 @@ impl Cluster {
     pub(super) fn run_on_demand(&mut self, job: JobSpec, params: BTreeMap<String, String>) -> RunId {
         let operation = operation(self.submit(job.into_on_demand()).job);
         let overrides = Arc::new(RunOverrides { payload: None, content_type: None, params });
-        let reply = self.apply(vec![Command::TriggerWith(TriggerWith { operation, overrides })]);
+        let reply = self.apply(vec![Command::Trigger(Trigger { operation, overrides: Some(overrides) })]);
         let Reply::Operation(OperationReply::Triggered(run)) = reply else { panic!("{reply:?}") };
         run
     }
@@ -219,7 +220,7 @@ impl Cluster {
         if self.fixture.machine.tables().indexes().next_due().is_some_and(|due| due <= self.fixture.now) {
             commands.push(Command::Tick);
         }
-        commands.push(Command::Dispatch(Dispatch { session: self.fixture.session(), runs_max }));
+        commands.push(Command::Dispatch(Dispatch { session: self.fixture.session(), runs_max, only: None }));
         let reply = self.apply(commands);
         let Reply::Dispatched(dispatched) = reply else { panic!("{reply:?}") };
         dispatched.pushes

@@ -191,12 +191,13 @@ impl Case {
         cluster.operations = match self.interruption {
             None | Some((Interruption::Timeout, _)) => Vec::new(),
             Some((Interruption::Stop, after)) => {
-                let stop = Terminate { request: RequestKey::None, run, reason: String::new() };
-                vec![(START + after, Command::StopWorkflow(stop))]
+                let stop =
+                    Terminate { request: RequestKey::None, run, reason: String::new(), cleanup: false };
+                vec![(START + after, Command::Terminate(Terminate { cleanup: true, ..stop }))]
             }
             Some((Interruption::Cancel, after)) => vec![(START + after, cancel(run.job))],
             Some((Interruption::Suspension, after)) => vec![
-                (START + after, Command::Suspend(operation(run.job))),
+                (START + after, Command::suspend(operation(run.job))),
                 (START + after + after, Command::Resume(operation(run.job))),
             ],
         };

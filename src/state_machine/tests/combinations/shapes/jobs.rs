@@ -158,7 +158,7 @@ impl Case {
             None => Vec::new(),
             Some(Operation::Cancel { after }) => vec![(START + after, cancel(run.job))],
             Some(Operation::Suspend { after, duration }) => vec![
-                (START + after, Command::Suspend(operation(run.job))),
+                (START + after, Command::suspend(operation(run.job))),
                 (START + after + duration, Command::Resume(operation(run.job))),
             ],
         };

@@ -11,12 +11,12 @@ use raftsman_domain::{
 use crate::Command;
 use crate::lifecycle::start;
 use crate::schema::breaker::{Failure, KeyBreaker};
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
+use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{RequestKey, Submit};
 use crate::schema::gate::{ChangeGate, GateChange, GateKeyRow, GateRow};
 use crate::schema::level::V0_1_3;
 use crate::schema::row::{ActiveState, Row};
-use crate::tests::helpers::{group, plain_job, update};
+use crate::tests::helpers::{group, plain_job, round_trip, update};
 
 const BREAKER: Breaker = Breaker::new(1);
 
@@ -33,9 +33,7 @@ fn commands() -> Vec<Command> {
     let only = |step| Some(Arc::new(Workflow { steps: vec![step], ..Workflow::default() }));
     let inner = only(Step { gate, ..Step::new("inner".parse().unwrap()) });
     of_step.extension.workflow = only(Step { workflow: inner, ..Step::new("outer".parse().unwrap()) });
-    let submit = |spec: JobSpec| {
-        Command::Submit(Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: vec![] })
-    };
+    let submit = |spec: JobSpec| Command::Submit(Submit::new(RequestKey::None, vec![Arc::new(spec)]));
     let changes = [
         GateChange::Set { limits: limits(), expected_revision: None },
         GateChange::Apply { set: "files".parse().unwrap(), limits: limits(), take_over: false },
@@ -78,10 +76,9 @@ fn rows() -> Vec<Row> {
 fn golden_bytes_are_unchanged_and_round_trip() {
     let mut text = String::new();
     for command in commands() {
-        let bytes = encode_command(&command);
+        let bytes = round_trip(&command);
         writeln!(text, "command {bytes:x}").unwrap();
         assert_eq!(command.level(), V0_1_3, "{command:?}");
-        assert_eq!(decode_command(bytes), Ok(command));
     }
     for row in rows() {
         let bytes = encode_row(&row);

@@ -4,11 +4,11 @@ use raftsman_domain::{Action, JobSpec, Millis};
 
 use super::{Operation, assert_rejected, first_of, receive, wait, write};
 use crate::fixture::Fixture;
-use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
+use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::level::Rule;
 use crate::schema::row::Row;
 use crate::schema::workflow::StepChoices;
-use crate::tests::helpers::{operation, plain_job};
+use crate::tests::helpers::{operation, plain_job, round_trip};
 use crate::tests::workflows::{job, step};
 use crate::{Command, MissedPolicy, Reply};
 
@@ -129,8 +129,7 @@ fn golden_bytes_of_concurrent_waits_are_unchanged() {
     it.park(&push, "", race());
     let command = write(&push, "", race());
     assert_eq!(command.level(), Rule::WaitsCanBeConcurrent.level());
-    let mut text = format!("{:x}\n", encode_command(&command));
-    assert_eq!(decode_command(encode_command(&command)), Ok(command));
+    let mut text = format!("{:x}\n", round_trip(&command));
     for (_, row) in it.rows() {
         if matches!(row, Row::Active(_) | Row::Checkpoint(_)) {
             text += &format!("{:x}\n", encode_row(&row));

@@ -17,7 +17,7 @@ use raftsman_domain::{Action, JobId, JobSpec, Millis, RepeatSchedule, RunId, Sch
 use super::name;
 use crate::fixture::Fixture;
 use crate::schema::checkpoint::{CheckpointOperation as Operation, CheckpointRow, Signal, WriteCheckpoint};
-use crate::schema::command::{JobRef, RequestKey, Retry, RetryTarget, Return};
+use crate::schema::command::{JobRef, RequestKey, Retry, RetryFrom, RetryTarget, Return};
 use crate::schema::reply::Push;
 use crate::tests::helpers::plain_job;
 use crate::{Command, MissedPolicy, Reply, Restore};
@@ -70,8 +70,13 @@ impl Fixture {
     }
 
     fn retry_from_start(&mut self, run: RunId) -> Reply {
-        let retry = Retry { request: RequestKey::None, target: RetryTarget::Run(run), reason: String::new() };
-        self.run(Command::RetryFromStart(retry))
+        let retry = Retry {
+            request: RequestKey::None,
+            target: RetryTarget::Run(run),
+            reason: String::new(),
+            from: RetryFrom::Failure,
+        };
+        self.run(Command::Retry(Retry { from: RetryFrom::Start, ..retry }))
     }
 
     fn restore_after(&mut self, seconds: u64, missed: MissedPolicy) {

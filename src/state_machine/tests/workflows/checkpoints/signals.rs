@@ -59,7 +59,7 @@ fn sender_is_rejected_by_a_full_inbox_and_without_exactly_one_active_run() {
     let replies = it.entry((0..=100).map(|_| to_job()).collect());
     assert_eq!(replies[99], Reply::Signalled(run));
     assert_rejected(&replies[100], "maximum of 100 unread");
-    it.run(Command::Trigger(operation(run.job)));
+    it.run(Command::trigger(operation(run.job)));
     assert_rejected(&it.run(to_job()), "2 active runs");
     it.run(cancel(run.job));
     assert_rejected(&it.run(to_job()), "no active run");

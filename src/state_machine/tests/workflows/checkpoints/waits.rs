@@ -54,7 +54,7 @@ fn periodic_run_waits_past_its_next_occurrence_and_through_a_suspension() {
     it.park(&push, "pause", wait(100));
     it.wait(61);
     assert_eq!(it.dispatch(), []);
-    it.run(Command::Suspend(operation(run.job)));
+    it.run(Command::suspend(operation(run.job)));
     it.signal(run, "go", "held");
     it.wait(61);
     assert_eq!(it.dispatch(), []);
@@ -71,11 +71,11 @@ fn periodic_run_waits_past_its_next_occurrence_and_through_a_suspension() {
 fn trigger_ends_a_timed_wait_but_invents_no_signal() {
     let (mut it, run, push) = Fixture::executing(plain_job("a"));
     it.park(&push, "pause", wait(3600));
-    it.run(Command::Trigger(operation(run.job)));
+    it.run(Command::trigger(operation(run.job)));
     let push = it.only_push();
     it.write(&push, "pause", wait(3600));
     it.park(&push, "go", receive());
-    assert_rejected(&it.run(Command::Trigger(operation(run.job))), "waits for signal");
+    assert_rejected(&it.run(Command::trigger(operation(run.job))), "waits for signal");
     it.run(cancel(run.job));
     assert_eq!(it.final_state(run), FinalState::Cancelled);
 }

@@ -17,7 +17,7 @@ use raftsman_state_machine::query::backfills::{backfill_job, description};
 use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::command::{
     AlarmDelivery, AlarmsNotified, Cancel, Dismiss, Drain, JobOperation, JobRef, OfflineReason, PauseQueue,
-    RequestKey, Retry, RetryTarget, RunRef, SilenceAlarm, TriggerWith,
+    RequestKey, Retry, RetryFrom, RetryTarget, RunRef, SilenceAlarm, Trigger,
 };
 use raftsman_state_machine::schema::level::{CHECKPOINTS, NEWEST};
 use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute};
@@ -62,7 +62,12 @@ fn drain(world: &mut World, group: &str) {
 }
 
 fn cancel(world: &mut World, job: JobRef) {
-    world.apply(Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }));
+    world.apply(Command::Cancel(Cancel {
+        request: RequestKey::None,
+        job,
+        reason: String::new(),
+        rejects_approval: false,
+    }));
 }
 
 fn trigger(world: &mut World, task: &str, payload: &'static str) {
@@ -70,7 +75,7 @@ fn trigger(world: &mut World, task: &str, payload: &'static str) {
     let operation =
         JobOperation { request: RequestKey::None, job, expected_revision: 0, reason: String::new() };
     let overrides = RunOverrides { payload: Some(payload.into()), ..RunOverrides::default() }.into();
-    world.apply(Command::TriggerWith(TriggerWith { operation, overrides }));
+    world.apply(Command::Trigger(Trigger { operation, overrides: Some(overrides) }));
 }
 
 fn titles(world: &World) -> Vec<&str> {
@@ -219,7 +224,12 @@ fn cancel_and_pause_end_an_incident_without_a_recovery() {
     world.lose_worker("trade");
     world.submit([one_shot("waiting")]);
     world.run_until(100);
-    let pause = PauseQueue { node_group: "trade".parse().unwrap(), by: "ann".into(), reason: String::new() };
+    let pause = PauseQueue {
+        node_group: "trade".parse().unwrap(),
+        by: "ann".into(),
+        reason: String::new(),
+        until: None,
+    };
     world.apply(Command::PauseQueue(pause));
     world.run_until(200);
     assert_eq!(labels(&world), ["WARNING", "ENDED", "CRITICAL", "ENDED"]);
@@ -459,7 +469,12 @@ fn halted_key_shares_the_incident_of_its_failure() {
         assert!([error, "halted key \"acme\"", "job retry"].iter().all(|part| text.contains(part)), "{text}");
         world.errors.clear();
         let target = RetryTarget::Run(world.run_with("failed"));
-        world.apply(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+        world.apply(Command::Retry(Retry {
+            request: RequestKey::None,
+            target,
+            reason: String::new(),
+            from: RetryFrom::Failure,
+        }));
         world.run_until(700);
         assert_eq!(labels(&world), ["WARNING", "RECOVERED"], "{tasks:?}");
     }

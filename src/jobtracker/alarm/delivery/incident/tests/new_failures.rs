@@ -2,6 +2,7 @@
 
 use raftsman_domain::RunId;
 use raftsman_domain::shell_command::SHELL_KIND;
+use raftsman_state_machine::schema::command::RetryFrom;
 use raftsman_state_machine::schema::level::Rule;
 
 use super::*;
@@ -31,7 +32,12 @@ fn dismiss(world: &mut World, task: &str) {
 
 fn retry(world: &mut World, task: &str) {
     let target = RetryTarget::Run(first_run(world, task));
-    world.apply(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+    world.apply(Command::Retry(Retry {
+        request: RequestKey::None,
+        target,
+        reason: String::new(),
+        from: RetryFrom::Failure,
+    }));
 }
 
 fn last_text(world: &World) -> &str {

@@ -94,7 +94,12 @@ fn delayed_recovery() -> World {
 #[test]
 fn pause_after_a_recovery_does_not_change_its_delayed_message() {
     let mut world = delayed_recovery();
-    let pause = PauseQueue { node_group: "trade".parse().unwrap(), by: "ann".into(), reason: String::new() };
+    let pause = PauseQueue {
+        node_group: "trade".parse().unwrap(),
+        by: "ann".into(),
+        reason: String::new(),
+        until: None,
+    };
     world.apply(Command::PauseQueue(pause));
     world.receivers[CHAT].is_down = false;
     world.run_until(100);

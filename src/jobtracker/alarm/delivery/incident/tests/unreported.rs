@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use raftsman_domain::{MisfirePolicy, Step, When, Workflow};
+use raftsman_state_machine::schema::command::RetryFrom;
 
 use super::*;
 
@@ -71,7 +72,12 @@ fn success_for_an_earlier_time_or_with_other_input_is_not_a_recovery() {
         world.run_until(130);
         world.errors.clear();
         if is_retry {
-            world.apply(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+            world.apply(Command::Retry(Retry {
+                request: RequestKey::None,
+                target,
+                reason: String::new(),
+                from: RetryFrom::Failure,
+            }));
         } else {
             trigger(&mut world, "load", "dry run");
         }
@@ -162,7 +168,12 @@ fn pausing_the_node_group_of_a_blocked_step_is_not_a_recovery() {
     let (kind, node_group) = ("k".parse().ok(), "build".parse().ok());
     world.submit([workflow(vec![Step { kind, node_group, ..Step::new("compile".parse().unwrap()) }])]);
     world.run_until(100);
-    let pause = PauseQueue { node_group: "build".parse().unwrap(), by: "ann".into(), reason: String::new() };
+    let pause = PauseQueue {
+        node_group: "build".parse().unwrap(),
+        by: "ann".into(),
+        reason: String::new(),
+        until: None,
+    };
     world.apply(Command::PauseQueue(pause));
     world.run_until(300);
     let messages = &world.receivers[team].messages;

@@ -116,13 +116,13 @@ impl World {
     }
 
     pub(super) fn apply(&mut self, command: Command) {
-        let applied = self.fixture.apply(LogEntry { at: self.now, commands: vec![command] });
+        let applied = self.fixture.apply(LogEntry::new(self.now, [command]));
         assert!(!matches!(applied.replies[0], Reply::Rejected(_)), "{:?}", applied.replies);
     }
 
     pub(super) fn submit(&mut self, jobs: impl IntoIterator<Item = JobSpec>) {
         let jobs = jobs.into_iter().map(Arc::new).collect();
-        self.apply(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
+        self.apply(Command::Submit(Submit::new(RequestKey::None, jobs)));
     }
 
     pub(super) fn start_worker(&mut self, group: &str, identity: &str) {
@@ -134,6 +134,7 @@ impl World {
             kinds: Vec::new(),
             held_executions: Vec::new(),
             extension: Default::default(),
+            labels: None,
         };
         self.apply(Command::TrackerOnline(online.clone()));
         let row = self.tables().tracker_row(&online.node_group, &online.identity).unwrap().unwrap();
@@ -181,8 +182,8 @@ impl World {
         let commands = self
             .sessions
             .values()
-            .map(|session| Command::Dispatch(Dispatch { session: *session, runs_max: SLOTS }));
-        self.fixture.apply(LogEntry { at: self.now, commands: commands.collect() });
+            .map(|session| Command::Dispatch(Dispatch { session: *session, runs_max: SLOTS, only: None }));
+        self.fixture.apply(LogEntry::new(self.now, commands));
         let mut results = Vec::new();
         for (execution, run) in self.tables().indexes().executing_after(None) {
             let task = self.tables().job_row(run.job).unwrap().unwrap().spec.task_id.to_string();

@@ -2,8 +2,7 @@
 
 use raftsman_domain::{JobId, RunId};
 
-use super::cancel;
-use super::common::{idempotency, job_lookup};
+use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::workflow::approval;
 use crate::schema::command::Cancel;
 use crate::schema::reply::{Rejection, Reply};
@@ -20,7 +19,7 @@ pub(super) fn apply(change: &mut Change<'_>, reject: &Cancel) -> Result<Reply, B
             return not_waiting(change, job).map(StoredReply::Rejected);
         }
         let requester = Requester::of(&reject.request, &reject.reason);
-        cancel::cancel_job(change, job, &requester).map(StoredReply::Cancelled)
+        super::cancel_job(change, job, &requester).map(StoredReply::Cancelled)
     })
 }
 

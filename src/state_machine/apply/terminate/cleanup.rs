@@ -2,11 +2,9 @@
 
 use raftsman_domain::ExecutionId;
 
-use super::terminate;
 use crate::apply::common::idempotency;
 use crate::lifecycle::workflow::halt;
 use crate::schema::command::Terminate;
-use crate::schema::level::COMPOSITION;
 use crate::schema::reply::{Rejection, Reply};
 use crate::schema::row::{ActiveRun, LoggedOperation, Requester, StoredReply};
 use crate::schema::workflow::Halt;
@@ -14,13 +12,10 @@ use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &Terminate) -> Result<Reply, BaseError> {
-    if change.feature_level() < COMPOSITION {
-        return Ok(Reply::Done);
-    }
     let run = command.run;
     let parent = change.active_run(run)?.filter(|live| live.parent_state().is_some());
     let Some((id, live)) = parent.and_then(|live| Some((live.extension.workflow?, live))) else {
-        return terminate::apply(change, command);
+        return super::stop_now(change, command);
     };
     idempotency::deduplicate(change, &command.request, |change| {
         if live.stop.is_some() {
