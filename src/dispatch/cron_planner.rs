@@ -11,7 +11,7 @@ use raftsman_state_machine::schema::command::{JobPlan, SkippedRange};
 use raftsman_state_machine::schema::extension::PlanExtension;
 use raftsman_state_machine::schema::limits::PLAN_AHEAD_MIN;
 use raftsman_state_machine::schema::row::{JobRow, PeriodicRow};
-use raftsman_state_machine::{BaseError, Tables};
+use raftsman_state_machine::{BaseError, ReadRows, Tables};
 
 /// The public path of this module, which log filters name.
 const LOG_TARGET: &str = "raftsman::jobtracker::dispatch::cron_planner";
@@ -37,7 +37,7 @@ impl UnplannedJob {
     /// # Errors
     /// Fails if the disk fails.
     pub fn read(tables: &Tables, id: JobId) -> Result<Option<UnplannedJob>, BaseError> {
-        let (Some(job), Some(mut row)) = (tables.job_row(id)?, tables.periodic_row(id)?) else {
+        let (Some(job), Some(mut row)) = (tables.job(id)?, tables.periodic(id)?) else {
             return Ok(None);
         };
         let calendar = tables.indexes().calendars().of(&row).cloned();

@@ -8,7 +8,7 @@ use std::cell::OnceCell;
 
 use raftsman_calendar::PreparedCron;
 use raftsman_domain::{Millis, Timestamp};
-use raftsman_state_machine::query::work::counting::Counting;
+use raftsman_state_machine::rules::work::counting::Counting;
 use raftsman_state_machine::schema::row::Recurrence;
 
 use crate::cron_planner::UnplannedJob;

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use raftsman_domain::{ExecutionId, RunId, SessionId};
 use raftsman_state_machine::schema::reply::Push;
-use raftsman_state_machine::{BaseError, StateMachine};
+use raftsman_state_machine::{BaseError, ReadRows, StateMachine};
 
 use crate::{DispatchConfig, Dispatcher, Event};
 
@@ -17,7 +17,7 @@ impl Dispatcher {
     ) -> Result<Dispatcher, BaseError> {
         let mut dispatcher = Dispatcher::new(config);
         for (session, (group, identity)) in machine.tables().indexes().sessions() {
-            if machine.tables().tracker_row(group, identity)?.is_some_and(|row| row.is_online()) {
+            if machine.tables().tracker(group, identity)?.is_some_and(|row| row.is_online()) {
                 dispatcher.step(now, Event::Recovered { session, node_group: group.clone() });
                 let pushes = executions_of(machine, session, |_| true)?.into_iter().map(|(push, _)| push);
                 dispatcher.step(now, Event::Started { session, reserved: 0, pushes: pushes.collect() });

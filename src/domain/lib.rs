@@ -10,6 +10,9 @@ mod biz_log;
 mod build_commit;
 pub mod checkpoint;
 mod close_failures;
+#[doc(hidden)]
+#[doc(hidden)]
+pub mod control_sequences;
 mod error_origin;
 pub mod extension;
 mod failure_handler;
@@ -23,7 +26,6 @@ mod job_patch;
 pub mod level;
 mod names;
 mod notify_policy;
-#[doc(hidden)]
 pub mod presentation;
 mod resubmission;
 mod retry;

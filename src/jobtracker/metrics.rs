@@ -13,8 +13,8 @@ use metrics::{counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 use raftsman_domain::{AlarmRule, Millis, NodeGroup, Timestamp};
 use raftsman_raft::Role;
-use raftsman_state_machine::query::usable_slots::UsableSlots;
 use raftsman_state_machine::schema::stats::Histogram;
+use raftsman_state_machine::views::usable_slots::UsableSlots;
 use raftsman_state_machine::{LoadSnapshot, Rows, StateMachine};
 
 use super::JobTracker;
@@ -734,7 +734,7 @@ fn record_quantiles(metric: &'static str, group: &str, durations: &Histogram) {
 mod tests {
     use std::fmt::Write as _;
 
-    use raftsman_state_machine::query::time_series::{SERIES, SeriesSubject};
+    use raftsman_state_machine::views::time_series::{SERIES, SeriesSubject};
 
     use super::*;
 

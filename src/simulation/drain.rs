@@ -4,7 +4,7 @@
 use parking_lot::RwLockReadGuard;
 use raftsman_domain::{Identity, JobId};
 use raftsman_state_machine::schema::command::{Cancel, JobOperation, JobRef, RequestKey};
-use raftsman_state_machine::{Command, StateMachine};
+use raftsman_state_machine::{Command, ReadRows, StateMachine};
 
 use super::cluster::NODES;
 use super::history::CheckFailure;
@@ -111,7 +111,7 @@ impl World {
     fn periodic_jobs(&self) -> Vec<JobId> {
         let machine = self.machine();
         let tables = machine.tables();
-        let is_recurring = |job: &JobId| tables.periodic_row(*job).expect("memory").is_some();
+        let is_recurring = |job: &JobId| tables.periodic(*job).expect("memory").is_some();
         self.history.jobs.keys().copied().filter(is_recurring).collect()
     }
 
@@ -120,8 +120,8 @@ impl World {
         let machine = self.machine();
         let tables = machine.tables();
         let is_suspended = |job: &JobId| {
-            let row = tables.job_row(*job).expect("memory");
-            let is_periodic = tables.periodic_row(*job).expect("memory").is_some();
+            let row = tables.job(*job).expect("memory");
+            let is_periodic = tables.periodic(*job).expect("memory").is_some();
             row.is_some_and(|row| row.suspended.is_some()) && !is_periodic
         };
         self.history.jobs.keys().copied().filter(is_suspended).collect()

@@ -1,8 +1,8 @@
 //! Connects the state machine simulation to the shared workloads.
 
 use raftsman_domain::{RunId, Timestamp};
-use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::command::RequestKey;
+use raftsman_state_machine::{Command, ReadRows};
 
 use super::world::{SimEvent, World};
 use crate::history::History;

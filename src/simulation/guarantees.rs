@@ -9,7 +9,7 @@ use raftsman_domain::{Action, JobId, JobType, Millis, MisfirePolicy, NodeGroup, 
 use raftsman_state_machine::schema::row::{
     AttemptEnd, FinalState, GroupRow, HistoryRow, JobRow, Row, SkipReason,
 };
-use raftsman_state_machine::{Key, Order, RunState, StateMachine};
+use raftsman_state_machine::{Key, Order, ReadRows, RunState, StateMachine};
 
 use super::coverage::RareEvent;
 use super::history::{CheckFailure, ExecutionEnd, History, Revision};
@@ -42,7 +42,7 @@ pub(super) fn check(history: &mut History, machine: &StateMachine) -> Result<(),
             group.into_iter().for_each(|group| gone.entry(group).or_default().submitted += 1);
             continue;
         }
-        let row = machine.tables().job_row(*id).map_err(|error| error.to_string())?;
+        let row = machine.tables().job(*id).map_err(|error| error.to_string())?;
         let row = row.ok_or_else(|| format!("job {id} was accepted and is unknown"))?;
         let runs = ended_runs(machine, *id)?;
         check_revisions(*id, &row, revisions, &runs)?;

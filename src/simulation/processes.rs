@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use raftsman_domain::{ExecutionId, JobSpec, Millis, NodeGroup, TaskId};
-use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::command::Submit;
 use raftsman_state_machine::schema::limits::Limits;
 use raftsman_state_machine::schema::reply::Push;
+use raftsman_state_machine::{Command, ReadRows};
 
 use super::jobs;
 use super::tracker::Ms;

@@ -12,11 +12,14 @@
 //! 2. `collections`: ordered maps and sets for ids and keys.
 //! 3. `index`: the in-memory indexes.
 //! 4. `tables`: write buffers over the base store, and transactions.
-//! 5. `query`: read-only views.
+//! 5. `rules`: the decisions and reads that commands share with the API.
 //! 6. `lifecycle`: the steps in the life of a run that several commands share.
 //! 7. `retention`: the cleanup of expired rows.
 //! 8. `apply`: one file per command.
-//! 9. `planner`: what a command would run, keep, drop and repeat.
+//! 9. `views`: listings, logs and statistics.
+//! 10. `planner`: what a command would run, keep, drop and repeat.
+//!
+//! The folders up to `apply` are frozen: what they write at a released feature level must never change.
 //!
 //! This file combines them into [`StateMachine`], which `invariants` checks and `restore` adapts to a new
 //! cluster.
@@ -34,14 +37,15 @@ pub mod index;
 mod invariants;
 mod lifecycle;
 pub mod planner;
-pub mod query;
 mod restore;
 pub(crate) mod retention;
+pub mod rules;
 pub mod schema;
 pub(crate) mod tables;
 #[cfg(test)]
 mod tests;
 mod threshold;
+pub mod views;
 
 use std::sync::Arc;
 
@@ -49,14 +53,14 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use raftsman_domain::Timestamp;
 
+use apply::entry::EntryInProgress;
 use lifecycle::workflow::budget::Budget;
-use query::job_set::GateUsers;
-use schema::command::{Dispatch, Purge};
-use schema::row::{MetaRow, Row};
-use tables::digest::Digest;
-use tables::transaction::{Change, IdGenerator};
+use schema::command::Purge;
+use schema::row::Row;
 use tables::write_set::WriteSet;
+use views::gate_users::GateUsers;
 
+pub use apply::entry::Applied;
 pub use index::active::{FeedbackGroup, GroupCounts, Indexes, ReadyGroup, ReadyRank, Waiter};
 pub use index::calendars::CalendarIndex;
 pub use index::gates::top_keys::{TopKeys, TopKeysSearch};
@@ -68,19 +72,12 @@ pub use index::processes::ProcessHold;
 pub use index::ready_classes::{HaltedKey, ReadyClass};
 pub use index::workflows::WorkflowIndex;
 pub use invariants::Violation;
-pub use query::job_log_feed::{Cursor, Feed, FeedBatch, LineNumber, LineRef};
-pub use query::job_view::{JobState, JobView};
-pub use query::listing::{
-    AuditFilter, AuditView, CountsSnapshot, GroupView, JobFilter, JobListRequest, ListCursor, ListEntry,
-    ListSnapshot, LoadSnapshot, LogCursor, LogFilter, LogLine, LogScope, NodeEventFilter, NodeEventView,
-    Order, Queue, TimeRange, TrackerView,
-};
-pub use query::lookup::{LogEvent, LogView, Page, RunState, RunView};
-pub use query::overdue::{Overdue, SnapshotState};
-pub use query::pauses::GroupPause;
-pub use query::queue_depth::QueueHeads;
-pub use query::resolution::{Purpose, Resolution};
 pub use restore::{IdFloor, MissedPolicy, NoIdsLeft, Restore};
+pub use rules::job_view::{JobState, JobView};
+pub use rules::resolution::Resolution;
+pub use rules::run_target::Purpose;
+pub use rules::runs::Order;
+pub use rules::runs::{Page, RunState, RunView};
 pub use schema::command::{Command, Envelope, LogEntry};
 pub use schema::effect::Effect;
 pub use schema::key::Key;
@@ -89,17 +86,25 @@ pub use schema::row::SKIPPED_BY_RESTORE;
 pub use schema::stats::QueueDepth;
 pub use tables::base_store::{BaseError, BaseStore, EmptyBaseStore, RawRow, RowVisitor};
 pub use tables::bursts::Burst;
-pub use tables::inventory::{Inventory, InventoryBuilder, QueueContent, TableContent};
+pub use tables::read_rows::ReadRows;
 pub use tables::row_reader::Rows;
 pub use tables::secondary_index::SecondaryIndex;
 pub use tables::state::Tables;
 pub use tables::write_buffer::WriteBuffer;
 #[cfg(feature = "test-support")]
 pub use threshold::use_small_thresholds;
+pub use views::inventory::{Inventory, InventoryBuilder, QueueContent, TableContent};
+pub use views::job_log_feed::{Cursor, Feed, FeedBatch, LineNumber, LineRef};
+pub use views::listing::{
+    AuditFilter, AuditView, CountsSnapshot, GroupView, JobFilter, JobListRequest, ListCursor, ListEntry,
+    ListSnapshot, LoadSnapshot, LogCursor, LogFilter, LogLine, LogScope, NodeEventFilter, NodeEventView,
+    Queue, TimeRange, TrackerView,
+};
+pub use views::overdue::{Overdue, SnapshotState};
+pub use views::pauses::GroupPause;
+pub use views::queue_depth::QueueHeads;
+pub use views::run_log::{LogEvent, LogView};
 
-/// The upper limit of cluster time. It is below the maximum timestamp, so that the maximum is an exclusive
-/// upper bound for all events.
-const CLOCK_MAX: Timestamp = Timestamp::from_millis(Timestamp::MAX.as_millis() - 1);
 /// The number of attempts of [`find_purge`]. A flush invalidates a search, but flushes happen about once a
 /// second and a search takes milliseconds.
 const PURGE_SEARCH_ATTEMPTS: usize = 3;
@@ -113,15 +118,6 @@ pub struct StateMachine {
     /// The write set that every command reuses. It is empty between commands and keeps its capacity to avoid
     /// allocations.
     writes: WriteSet,
-}
-
-/// The result of applying one log entry.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Applied {
-    pub index: u64,
-    /// One reply per command, in command order.
-    pub replies: Vec<Reply>,
-    pub effects: Vec<Effect>,
 }
 
 impl StateMachine {
@@ -144,136 +140,18 @@ impl StateMachine {
     /// # Panics
     /// Panics if `index` is not greater than the last applied index.
     pub fn apply(&mut self, index: u64, entry: &LogEntry) -> Result<Applied, BaseError> {
-        self.apply_within(index, entry, Budget::default())
+        self.begin_entry(index, entry.at).apply(entry, Budget::default())
     }
 
-    /// Applies an entry whose advance pass has this budget.
-    fn apply_within(
-        &mut self,
-        index: u64,
-        entry: &LogEntry,
-        mut budget: Budget,
-    ) -> Result<Applied, BaseError> {
-        self.advance(index);
-        self.tables.rows.meta.now = self.tables.meta.now.max(entry.at.min(CLOCK_MAX));
-        let mut ids = IdGenerator::of_entry(self.tables.meta.id_base, index);
-        let mut applied =
-            Applied { index, replies: Vec::with_capacity(entry.commands.len()), effects: Vec::new() };
-        let mut digest = Digest::new(self.tables.meta.digest, index);
-        for envelope in &entry.commands {
-            if let Command::Dispatch(dispatch) = &envelope.command {
-                // A dispatch can start the steps that the results earlier in this entry have released.
-                self.advance_workflows(&mut applied, &mut ids, &mut digest, &mut budget)?;
-                self.dispatch(dispatch, &mut applied, &mut ids, &mut digest)?;
-                continue;
+    fn begin_entry(&mut self, index: u64, at: Timestamp) -> EntryInProgress<'_, impl FnMut(&WriteSet)> {
+        let StateMachine { tables, feed, gate_users, writes } = self;
+        EntryInProgress::begin(tables, writes, index, at, move |writes| {
+            let mut watch = feed.observer(index);
+            for (key, write) in writes.iter() {
+                watch.observe(key, write);
+                gate_users.on_write(index, key, write.new.as_ref());
             }
-            let mut change = Change::new(&self.tables, &mut ids, &mut applied.effects, &mut self.writes);
-            applied.replies.push(apply::envelope::apply(&mut change, envelope)?);
-            let (meta, disk_reads) = change.finish();
-            self.commit_with_effects(&mut applied, meta, disk_reads, &mut digest);
-        }
-        self.advance_workflows(&mut applied, &mut ids, &mut digest, &mut budget)?;
-        self.tables.rows.meta.digest = digest.finish();
-        Ok(applied)
-    }
-
-    /// The advance pass: serves the workflows that have work, in turns, until the entry's budget is used up.
-    fn advance_workflows(
-        &mut self,
-        applied: &mut Applied,
-        ids: &mut IdGenerator,
-        digest: &mut Digest,
-        budget: &mut Budget,
-    ) -> Result<(), BaseError> {
-        while budget.has_room_in_entry()
-            && let Some(run) = self.tables.indexes().next_workflow(self.now(), budget.turns())
-        {
-            let mut change = Change::new(&self.tables, ids, &mut applied.effects, &mut self.writes);
-            let edited = lifecycle::workflow::advance::take_turn(&mut change, run, budget)?;
-            let (meta, disk_reads) = change.finish();
-            self.commit_with_effects(applied, meta, disk_reads, digest);
-            if let Some(edited) = edited {
-                let mut change = Change::new(&self.tables, ids, &mut applied.effects, &mut self.writes);
-                apply::apply_jobs::edited_steps::after_run(&mut change, edited)?;
-                let (meta, disk_reads) = change.finish();
-                self.commit_with_effects(applied, meta, disk_reads, digest);
-            }
-        }
-        Ok(())
-    }
-
-    /// Applies the rounds of a dispatch, and joins their replies.
-    fn dispatch(
-        &mut self,
-        dispatch: &Dispatch,
-        applied: &mut Applied,
-        ids: &mut IdGenerator,
-        digest: &mut Digest,
-    ) -> Result<(), BaseError> {
-        let (mut rest, mut reply) = (dispatch.clone(), None);
-        while reply.is_none() || rest.runs_max > 0 {
-            let mut change = Change::new(&self.tables, ids, &mut applied.effects, &mut self.writes);
-            let round = apply::dispatch::apply_round(&mut change, &rest)?;
-            let (meta, disk_reads) = change.finish();
-            self.commit_with_effects(applied, meta, disk_reads, digest);
-            rest.runs_max = round.runs_left;
-            match (&mut reply, round.reply) {
-                (Some(Reply::Dispatched(all)), Reply::Dispatched(more)) => all.pushes.extend(more.pushes),
-                (_, first) => reply = Some(first),
-            }
-        }
-        applied.replies.extend(reply);
-        Ok(())
-    }
-
-    /// Commits a command, and notifies the leader of each node group in which a change at a gate has left runs that may
-    /// start. Only the updated index shows that, so no command can forget it.
-    fn commit_with_effects(
-        &mut self,
-        applied: &mut Applied,
-        meta: Option<MetaRow>,
-        disk_reads: impl Iterator<Item = (Key, Row)>,
-        digest: &mut Digest,
-    ) {
-        let groups =
-            if self.tables.indexes().gates().is_empty() { Vec::new() } else { self.writes.groups_of_gates() };
-        self.commit_command(applied.index, meta, disk_reads, digest);
-        for group in
-            groups.into_iter().filter(|group| self.tables.indexes().gates().has_startable_runs(group))
-        {
-            let effect = Effect::Ready(group);
-            if applied.effects.last() != Some(&effect) {
-                applied.effects.push(effect);
-            }
-        }
-    }
-
-    /// Commits the writes of one command to the tables and caches the rows that it read from disk.
-    fn commit_command(
-        &mut self,
-        index: u64,
-        meta: Option<MetaRow>,
-        disk_reads: impl Iterator<Item = (Key, Row)>,
-        digest: &mut Digest,
-    ) {
-        for (key, row) in disk_reads.filter(|(key, _)| self.writes.get(key).is_none()) {
-            self.tables.cache(key, row);
-        }
-        for (from, to) in self.writes.take_deleted_ranges() {
-            digest.add_range_deletion(&from, &to);
-            self.tables.delete_range(index, from, to);
-        }
-        let mut watch = self.feed.observer(index);
-        for (key, write) in self.writes.drain() {
-            digest.add(&key, write.new.as_ref());
-            watch.observe(&key, &write);
-            self.gate_users.on_write(index, &key, write.new.as_ref());
-            self.tables.commit(index, key, write);
-        }
-        if let Some(meta) = meta {
-            digest.add(&Key::Meta, Some(&Row::Meta(Box::new(meta))));
-            self.tables.set_meta(meta);
-        }
+        })
     }
 
     /// Skips an entry that has no commands: a blank entry or a membership change.
@@ -281,13 +159,7 @@ impl StateMachine {
     /// # Panics
     /// Panics if `index` is not greater than the last applied index.
     pub fn skip(&mut self, index: u64) {
-        self.advance(index);
-    }
-
-    fn advance(&mut self, index: u64) {
-        let MetaRow { applied, .. } = self.tables.meta;
-        assert!(index > applied, "entry {index} must come after the last applied entry {applied}");
-        self.tables.rows.meta.applied = index;
+        self.tables.advance_to(index);
     }
 
     /// The newest lines of the job log, in the order in which they were written.

@@ -32,9 +32,9 @@ use super::schema::row::{
     FinalState, HistoryRow, LoggedOperation, Recurrence, Requester, Row, SKIPPED_BY_RESTORE, SkipReason,
 };
 use super::tables::base_store::BaseError;
-use super::tables::digest::Digest;
 use super::tables::row_reader::Rows;
-use super::tables::transaction::{Change, IdGenerator};
+use super::tables::transaction::Change;
+use crate::ReadRows;
 
 /// The stored reason in the job log of a periodic job whose occurrences a restore skipped.
 const CONTINUED_BY_RESTORE: &str = "the cluster was restored from a snapshot";
@@ -118,17 +118,9 @@ impl StateMachine {
         at: Timestamp,
         operation: impl FnOnce(&mut Change<'_>) -> Result<T, BaseError>,
     ) -> Result<T, BaseError> {
-        let index = self.tables.meta.applied + 1;
-        self.advance(index);
-        self.tables.rows.meta.now = self.tables.meta.now.max(at);
-        let mut ids = IdGenerator::of_entry(self.tables.meta.id_base, index);
-        let mut digest = Digest::new(self.tables.meta.digest, index);
-        let mut effects = Vec::new();
-        let mut change = Change::new(&self.tables, &mut ids, &mut effects, &mut self.writes);
-        let done = operation(&mut change)?;
-        let (meta, disk_reads) = change.finish();
-        self.commit_command(index, meta, disk_reads, &mut digest);
-        self.tables.rows.meta.digest = digest.finish();
+        let mut entry = self.begin_entry(self.tables.meta.applied + 1, at);
+        let done = entry.transaction(operation)?;
+        entry.finish();
         Ok(done)
     }
 }
@@ -351,7 +343,7 @@ fn disconnect(machine: &mut StateMachine, at: Timestamp, sessions: Vec<SessionId
         |session| Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent });
     let entry = LogEntry::new(at, sessions.into_iter().map(offline));
     // No workflow may start or create children before the restore has handled the missed runs.
-    machine.apply_within(machine.applied_index() + 1, &entry, Budget::exhausted()).map(drop)
+    machine.begin_entry(machine.applied_index() + 1, at).apply(&entry, Budget::exhausted()).map(drop)
 }
 
 /// Makes a periodic job continue from now, as if it had been suspended since the snapshot. The occurrences up

@@ -80,8 +80,8 @@ const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
 #[rustfmt::skip]
 const LAYERS: &[(&str, &[&str])] = &[
     ("state_machine", &[
-        "threshold", "schema", "collections", "index", "tables", "query", "lifecycle", "retention", "apply", "planner",
-        "apply_cost", "lib.rs", "invariants", "restore", "fixture", "fuzz",
+        "threshold", "schema", "collections", "index", "tables", "rules", "lifecycle", "retention", "apply", "frozen",
+        "views", "planner", "apply_cost", "lib.rs", "invariants", "restore", "fixture", "fuzz",
     ]),
     ("api", &[
         "common", "forwarding", "auth", "streams", "long_poll", "services", "console", "rest", "outbox", "lib.rs", "fuzz",
@@ -180,11 +180,11 @@ fn forbidden_import_is_detected() {
 fn import_from_a_higher_layer_is_detected() {
     for (code, part) in [
         ("use crate::apply::submit;", "apply"),
-        ("use super::super::query::Page;", "query"),
+        ("use super::super::rules::Page;", "rules"),
         ("use crate::{\n  schema::key::Key,\n  index::{active::Indexes},\n};", "index"),
         ("use crate::Tables;", "tables"),
         ("fn a(tables: &super::super::Tables) {}", "tables"),
-        ("mod inner { use super::super::super::Renamed; }", "query"),
+        ("mod inner { use super::super::super::Renamed; }", "rules"),
         ("use crate::StateMachine;", "lib.rs"),
         ("use crate::{self};", "lib.rs"),
         ("use super::super::*;", "lib.rs"),
@@ -193,6 +193,18 @@ fn import_from_a_higher_layer_is_detected() {
         let expected = format!("state_machine/schema may not import {part}, which is in a higher layer");
         assert_eq!(violations_of("state_machine/schema/a.rs", code), [expected], "{code}");
     }
+}
+
+#[test]
+fn frozen_code_may_use_neither_a_view_nor_the_presentation() {
+    let view = "state_machine/apply may not import views, which is in a higher layer";
+    assert_eq!(violations_of("state_machine/apply/a.rs", "use crate::views::listing;"), [view]);
+    let code = "use raftsman_domain::presentation::error_line;";
+    for module in ["state_machine/lifecycle/a", "domain/a"] {
+        let expected = format!("{module} is frozen and may not use the presentation");
+        assert_eq!(violations_of(&format!("{module}.rs"), code), [expected]);
+    }
+    assert_eq!(violations_of("state_machine/views/a.rs", code), [""; 0]);
 }
 
 #[test]
@@ -246,8 +258,8 @@ fn oversized_folders_are_detected() {
 /// Returns the violations of one file in a small example tree, without their locations.
 fn violations_of(file: &str, code: &str) -> Vec<String> {
     let files = [
-        ("state_machine/lib.rs", "pub use tables::state::Tables; pub use query::{Page as Renamed};"),
-        ("state_machine/query/mod.rs", ""),
+        ("state_machine/lib.rs", "pub use tables::state::Tables; pub use rules::{Page as Renamed};"),
+        ("state_machine/rules/mod.rs", ""),
         ("state_machine/tables/mod.rs", ""),
         ("client/lib.rs", ""),
         (file, code),
@@ -360,7 +372,7 @@ impl Tree {
         if imported != importer && imported != "log" && !allowed.contains(&imported) {
             return Some(format!("{importer} may not import {imported}"));
         }
-        check_layers(module, &target)
+        check_layers(module, &target).or_else(|| check_presentation(module, &target))
     }
 
     /// Returns the path from `src/`, such as `api/auth/Caller`, or `None` if the reference does not
@@ -417,6 +429,17 @@ fn check_layers(module: &str, target: &str) -> Option<String> {
     let layer = |part: &str| parts.iter().position(|listed| *listed == part);
     (layer(imported) > layer(importer))
         .then(|| format!("{folder}/{importer} may not import {imported}, which is in a higher layer"))
+}
+
+/// `apply` also calls the domain, so only the presentation itself may import the presentation there.
+fn check_presentation(module: &str, target: &str) -> Option<String> {
+    const PRESENTATION: &str = "domain/presentation";
+    let (folder, parts) = layers_of("state_machine")?;
+    let mut frozen = parts.iter().take_while(|part| **part != "frozen").map(|part| join(folder, part));
+    let is_frozen = frozen.any(|part| is_within(module, &part))
+        || is_within(module, "domain") && !is_within(module, PRESENTATION) && !module.ends_with("/tests");
+    (is_frozen && is_within(target, PRESENTATION))
+        .then(|| format!("{module} is frozen and may not use the presentation"))
 }
 
 fn check_crate(module: &str, name: &str) -> Option<String> {

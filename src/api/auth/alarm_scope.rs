@@ -6,7 +6,7 @@
 use raftsman_domain::{AlarmRule, AlarmSubject, Identity, Kind, NodeGroup, Scope, TaskId};
 use raftsman_jobtracker::alarm::{AlarmView, SubjectForm};
 use raftsman_protocol::pb;
-use raftsman_state_machine::{BaseError, Key, Rows};
+use raftsman_state_machine::{BaseError, Key, ReadRows, Rows};
 
 pub(crate) fn has_alarm(scope: &Scope, alarm: &AlarmView) -> bool {
     let has_kind =
@@ -110,5 +110,5 @@ fn splits(subject: &str) -> impl Iterator<Item = (NodeGroup, &str)> {
 fn kind_of(rows: &Rows<'_>, group: &NodeGroup, task: &str) -> Result<Option<Kind>, BaseError> {
     let Ok(task) = TaskId::new(task) else { return Ok(None) };
     let Some(job) = rows.find_job(group, &task)? else { return Ok(None) };
-    Ok(rows.job_row(job)?.map(|row| row.spec.kind.clone()))
+    Ok(rows.job(job)?.map(|row| row.spec.kind.clone()))
 }

@@ -7,7 +7,7 @@ use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::command::FeedbackSelector;
 use raftsman_state_machine::schema::limits::FEEDBACK_BATCH_MAX;
-use raftsman_state_machine::{BaseError, Order, Rows};
+use raftsman_state_machine::{BaseError, Order, ReadRows, Rows};
 use tonic::Status;
 
 use crate::common::handler_support::read_rows;

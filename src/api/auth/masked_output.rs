@@ -11,7 +11,7 @@ use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::progress::MESSAGE_BYTES_MAX;
 use raftsman_jobtracker::session_messages::{ExecutionResult, LogLines};
 use raftsman_protocol::truncate_utf8;
-use raftsman_state_machine::{BaseError, Tables};
+use raftsman_state_machine::{BaseError, ReadRows, Tables};
 
 const WITHHELD: &str = "[withheld, because the JobTracker could not read the job's secret params]";
 
@@ -99,7 +99,7 @@ fn spec_of(tables: &Tables, execution: ExecutionId, named: Option<RunId>) -> Spe
         (Some((run, _)), _) => {
             tables.active_run(run)?.map_or(Ok(None), |active| tables.spec_of(run, &active))
         }
-        (None, Some(run)) => Ok(tables.job_row(run.job)?.map(|row| Arc::clone(&row.spec))),
+        (None, Some(run)) => Ok(tables.job(run.job)?.map(|row| Arc::clone(&row.spec))),
         (None, None) => Ok(None),
     }
 }

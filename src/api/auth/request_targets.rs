@@ -8,6 +8,7 @@ use raftsman_domain::{JobId, JobSpec, Kind, NodeGroup, RunId, Scope, TaskId};
 use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::json::PROTOCOL;
 use raftsman_protocol::{FRAME_HEADER_BYTES, Reason, RpcError};
+use raftsman_state_machine::ReadRows;
 use raftsman_state_machine::schema::reply::NO_JOB_IN_SCOPE;
 
 use crate::common::handler_support::DEADLINE;
@@ -125,7 +126,7 @@ impl RequestTargets {
 }
 
 fn spec_of(tracker: &JobTracker, job: JobId) -> Option<Arc<JobSpec>> {
-    let row = tracker.read(|machine| machine.tables().job_row(job)).ok().flatten()?;
+    let row = tracker.read(|machine| machine.tables().job(job)).ok().flatten()?;
     Some(Arc::clone(&row.spec))
 }
 

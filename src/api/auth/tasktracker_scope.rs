@@ -7,7 +7,7 @@
 use raftsman_domain::{Action, ExecutionId, Identity, NodeGroup, Outcome, Principal, RunId, Scope};
 use raftsman_jobtracker::session_messages::ExecutionResult;
 use raftsman_jobtracker::{CallerContext, JobTracker};
-use raftsman_state_machine::StateMachine;
+use raftsman_state_machine::{ReadRows, StateMachine};
 use tonic::Status;
 
 use super::middleware;
@@ -38,7 +38,7 @@ impl TrackerScope {
     ) -> Result<TrackerScope, Status> {
         let scope = CallerContext::scope();
         if !scope.kinds.is_empty() {
-            let row = tracker.read(|machine| machine.tables().tracker_row(group, identity));
+            let row = tracker.read(|machine| machine.tables().tracker(group, identity));
             let online = row.map_err(|error| storage_error(&error))?.filter(|row| row.is_online());
             if online
                 .is_some_and(|row| row.kinds.is_empty() || row.kinds.iter().any(|kind| !scope.has_kind(kind)))
@@ -93,7 +93,7 @@ impl TrackerScope {
         });
         for result in doubtful {
             result.run = result.run.filter(|run| {
-                let row = tracker.read(|machine| machine.tables().job_row(run.job));
+                let row = tracker.read(|machine| machine.tables().job(run.job));
                 matches!(row, Ok(Some(row)) if self.scope.has_job(&row.spec))
             });
         }

@@ -10,7 +10,7 @@ use raftsman_protocol::{Reason, RpcError, pb, timestamp};
 use raftsman_state_machine::planner::{Plan, PlanEffect, Trial, Work};
 use raftsman_state_machine::schema::command::{JobRef, Trigger};
 use raftsman_state_machine::schema::row::FinalState;
-use raftsman_state_machine::{BaseError, Command, Envelope, Reply, StateMachine};
+use raftsman_state_machine::{BaseError, Command, Envelope, ReadRows, Reply, StateMachine};
 use tonic::Status;
 
 use super::backend::{Backend, ReadCost, SnapshotReader};
@@ -140,9 +140,9 @@ impl<'a> Planning<'a> {
         let may_replace =
             |job: &JobSpec| job.on_conflict == OnConflict::Replace && job.extension.debounce.is_none();
         let is_periodic = |job: &JobRef| {
-            let row = self.backend.with_state(|machine| {
-                machine.tables().job_row(machine.tables().resolve_job(job).ok()??).ok()?
-            });
+            let row = self
+                .backend
+                .with_state(|machine| machine.tables().job(machine.tables().resolve_job(job).ok()??).ok()?);
             row.is_some_and(|row| row.spec.is_periodic())
         };
         match command {

@@ -13,7 +13,7 @@ use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::limits::SILENCE_MAX;
 use raftsman_state_machine::schema::pause::{ClusterPause, PauseCluster, ResumeCluster};
 use raftsman_state_machine::schema::target::{SetTarget, TargetRow};
-use raftsman_state_machine::{Command, Reply, Rows};
+use raftsman_state_machine::{Command, ReadRows, Reply, Rows};
 use tonic::{Request, Response, Status};
 
 use super::dispatch_controls::check_text_lengths;

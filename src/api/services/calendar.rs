@@ -14,7 +14,7 @@ use raftsman_protocol::calendar::parse_calendar;
 use raftsman_protocol::pb::calendar_service_server::CalendarService;
 use raftsman_protocol::{Reason, RpcError, pb, read_timestamp};
 use raftsman_state_machine::schema::calendar::{SetCalendar, SetCalendarExtension};
-use raftsman_state_machine::{Command, Rows, StateMachine};
+use raftsman_state_machine::{Command, ReadRows, Rows, StateMachine};
 use tonic::{Request, Response, Status};
 
 use super::dispatch_controls::propose_switch;
@@ -121,7 +121,7 @@ impl CalendarService for CalendarHandler {
         let find = |rows: &Rows<'_>, users: Vec<JobId>| {
             let mut jobs = Vec::new();
             for id in users.iter().take(MONTH_JOBS_READ_MAX) {
-                jobs.extend(rows.job_row(*id)?.filter(|job| scope.has_job(&job.spec)).map(|job| (*id, job)));
+                jobs.extend(rows.job(*id)?.filter(|job| scope.has_job(&job.spec)).map(|job| (*id, job)));
                 if jobs.len() > MONTH_JOBS_MAX {
                     break;
                 }

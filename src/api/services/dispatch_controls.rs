@@ -8,7 +8,7 @@ use raftsman_state_machine::schema::command::{Drain, PauseQueue, ResumeQueue, Se
 use raftsman_state_machine::schema::limits::CAPACITY_MAX;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::schema::row::Hold;
-use raftsman_state_machine::{Command, LoadSnapshot, Reply};
+use raftsman_state_machine::{Command, LoadSnapshot, ReadRows, Reply};
 use tonic::Status;
 
 use crate::auth::author::author;
@@ -72,10 +72,9 @@ pub(crate) async fn drain(
     let (group, tracker_identity) = (node_group.clone(), identity.clone());
     let drain = Drain { node_group, identity, by, reason, leave: request.leave };
     let (done, changed) = propose_switch(tracker, &key, Command::Drain(drain)).await?;
-    let row = read_after_entry(tracker, done.index, |machine| {
-        machine.tables().tracker_row(&group, &tracker_identity)
-    })
-    .await?;
+    let row =
+        read_after_entry(tracker, done.index, |machine| machine.tables().tracker(&group, &tracker_identity))
+            .await?;
     let hold = row.as_ref().and_then(|row| row.drained.as_ref()).map(|drained| hold(&drained.hold));
     let (node_group, committed) = (group.to_string(), commit_info(&done));
     Ok(pb::DrainTaskTrackerResponse { changed, node_group, hold, committed })
@@ -110,10 +109,9 @@ pub(crate) async fn set_slots(
     let (group, tracker_identity) = (node_group.clone(), identity.clone());
     let set = SetSlots { node_group, identity, slots: request.slots };
     let (done, changed) = propose_switch(tracker, &key, Command::SetSlots(set)).await?;
-    let row = read_after_entry(tracker, done.index, |machine| {
-        machine.tables().tracker_row(&group, &tracker_identity)
-    })
-    .await?;
+    let row =
+        read_after_entry(tracker, done.index, |machine| machine.tables().tracker(&group, &tracker_identity))
+            .await?;
     let slots = row.map_or(0, |row| row.slots.unwrap_or(row.capacity));
     let (node_group, committed) = (group.to_string(), commit_info(&done));
     Ok(pb::SetSlotsResponse { changed, node_group, slots, committed })

@@ -10,8 +10,8 @@ use raftsman_protocol::pb::monitor_service_client::MonitorServiceClient;
 use raftsman_protocol::pb::monitor_service_server::MonitorService;
 use raftsman_protocol::{Reason, RpcError, duration, pb, read_duration, read_timestamp, timestamp};
 use raftsman_raft::{Member, Role};
-use raftsman_state_machine::query::time_series::{SeriesQuery, SeriesReader, SeriesSubject};
 use raftsman_state_machine::schema::stats::{Histogram, MINUTE, TrackerStats};
+use raftsman_state_machine::views::time_series::{SeriesQuery, SeriesReader, SeriesSubject};
 use raftsman_state_machine::{Rows, StateMachine, TrackerView};
 use tonic::{Request, Response, Status};
 

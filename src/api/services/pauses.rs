@@ -8,7 +8,7 @@ use raftsman_state_machine::schema::limits::SILENCE_MAX;
 use raftsman_state_machine::schema::pause::{ClusterPause, PauseCluster, ResumeCluster};
 use raftsman_state_machine::schema::row::Hold;
 use raftsman_state_machine::{
-    BaseError, Command, JobFilter, JobListRequest, JobState, JobView, ListSnapshot, Rows, RunState,
+    BaseError, Command, JobFilter, JobListRequest, JobState, JobView, ListSnapshot, ReadRows, Rows, RunState,
     StateMachine,
 };
 use tonic::Status;

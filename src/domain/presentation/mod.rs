@@ -13,7 +13,7 @@ pub use error_line::{error_line, script_error_line};
 pub use input::{InputSearch, input_preview};
 pub use job_name::{is_generated_task_id, job_name, name_of};
 pub use page_text::page_text;
-pub use terminal::{terminal_text, without_colours, without_sequences};
+pub use terminal::{terminal_text, without_colours};
 
 /// Cuts a text to `chars_max` characters, of which the last is then an ellipsis.
 pub fn shortened(text: &str, chars_max: usize) -> String {

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-/// The start of a terminal's control sequence.
-const CONTROL_SEQUENCE: &str = "\x1b[";
+use crate::control_sequences::without_sequences;
+
 /// What `tput sgr0` writes before it resets the colours, and how a progress meter hides and shows the cursor.
 const DECORATIONS: [&str; 3] = ["\x1b(B", "\x1b[?25l", "\x1b[?25h"];
 /// The moves to the first column, which some progress meters write in place of a carriage return.
@@ -43,24 +43,6 @@ pub fn without_colours(text: &str) -> String {
         matches!(sequence.trim_start_matches(|c| matches!(c, '0'..='9' | ';' | ':')), "m" | "K" | "")
     };
     without_sequences(&replaced(text, &DECORATIONS, ""), is_colour)
-}
-
-/// Removes each control sequence for whose parameters and final character `is_removed` is true. The state machine stores the
-/// result, so it must not change.
-#[doc(hidden)]
-pub fn without_sequences(text: &str, is_removed: impl Fn(&str) -> bool) -> String {
-    let mut parts = text.split(CONTROL_SEQUENCE);
-    let mut plain = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let rest = part.trim_start_matches(|c| matches!(c, ' '..='?'));
-        let after = rest.strip_prefix(|c| matches!(c, '@'..='~')).unwrap_or(rest);
-        if is_removed(&part[..part.len() - after.len()]) {
-            plain.push_str(after);
-        } else {
-            plain.extend([CONTROL_SEQUENCE, part]);
-        }
-    }
-    plain
 }
 
 fn replaced<'a>(text: &'a str, sequences: &[&str], replacement: &str) -> Cow<'a, str> {

@@ -1,9 +1,9 @@
 //! Finds the open failures that belong to an alarm.
 
 use raftsman_domain::AlarmRule;
-use raftsman_state_machine::query::failures::{cause_key, error_cause};
+use raftsman_state_machine::rules::failures::{cause_key, error_cause};
 use raftsman_state_machine::schema::job_alarm::{AlarmCause, AlarmJob};
-use raftsman_state_machine::{Rows, RunState};
+use raftsman_state_machine::{ReadRows, Rows, RunState};
 
 use super::AlarmView;
 use crate::health::OpenFailure;
@@ -52,7 +52,7 @@ impl AlarmView {
         match causes.iter().find(|cause| cause.key == key) {
             // The later failures of a cause in a summary have got an alarm of their own.
             Some(cause) if self.has_mixed_causes() => {
-                let last = rows.finished_run(cause.run).ok().flatten();
+                let last = rows.history_row(cause.run).ok().flatten();
                 failure.ended <= last.map_or(self.row.seen, |row| row.ended)
             }
             Some(_) => true,

@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use raftsman_domain::{JobType, Millis, Timestamp};
+use raftsman_state_machine::rules::failures;
 use raftsman_state_machine::schema::alarm::{AlarmReading, AlarmRow};
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
-use raftsman_state_machine::{BaseError, Rows};
+use raftsman_state_machine::{BaseError, ReadRows, Rows};
 
 use super::AlarmOptions;
 use super::evaluate::{Finding, FindingLevel};
@@ -67,7 +68,7 @@ impl JobRules<'_> {
     /// Whether no success will recover a `job_failed` alarm, or its job no longer wants it.
     pub(super) fn is_obsolete(&self, row: &AlarmRow) -> Result<bool, BaseError> {
         let Some(failed) = &row.extension.job else { return Ok(true) };
-        let Some(job) = self.rows.job_row(failed.job)? else { return Ok(true) };
+        let Some(job) = self.rows.job(failed.job)? else { return Ok(true) };
         let policy = job.spec.extension.notify;
         let is_wanted = policy.on_failure
             && row.reading.value >= i64::from(policy.failures_in_a_row)
@@ -75,14 +76,14 @@ impl JobRules<'_> {
         if !is_wanted || AlarmJob::new(failed.job, &job.spec, None).subject() != failed.subject() {
             return Ok(true);
         }
-        if self.rows.periodic_row(failed.job)?.is_some() {
+        if self.rows.periodic(failed.job)?.is_some() {
             // After a success, only an open failure keeps the alarm of an on-demand job, and retention may have removed it.
             if job.spec.is_on_demand()
                 && let Some(summary) = self.rows.run_summary(failed.job)?
                 && summary.failures_in_a_row == 0
                 && summary.last_success >= Some(row.seen)
             {
-                return Ok(self.rows.current_failure((failed.job, &job.spec), &summary)?.is_none());
+                return Ok(failures::current_failure(self.rows, (failed.job, &job.spec), &summary)?.is_none());
             }
             return Ok(false);
         }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use raftsman_domain::{AlarmRule, JobId, Scope, Timestamp};
 use raftsman_state_machine::schema::job_alarm::SetJobAlarms;
 use raftsman_state_machine::schema::row::Row;
-use raftsman_state_machine::{BaseError, Command, Key, StateMachine, Tables};
+use raftsman_state_machine::{BaseError, Command, Key, ReadRows, StateMachine, Tables};
 
 use super::evaluate::EvaluationTime;
 use super::job_monitor::JobMonitor;
@@ -72,7 +72,7 @@ fn check_suspects(tables: &Tables, health: &Health<'_>) -> Result<(), BaseError>
     for row in tables.scan(Bound::Included(&first), &end) {
         if let (Key::Periodic(id), Row::Periodic(periodic)) = row?
             && suspects.binary_search_by_key(&id, |(job, _)| *job).is_err()
-            && let Some(job) = tables.job_row(id)?
+            && let Some(job) = tables.job(id)?
         {
             let problems = health.assess(id, &job, Some(&periodic))?.problems;
             assert!(problems.is_empty(), "job {id} is no suspect, but has {problems:?}");

@@ -9,7 +9,7 @@ use std::time::Duration;
 use raftsman_domain::{AlarmTarget, Identity, Millis, NodeGroup, RunId, TaskId, Timestamp};
 use raftsman_state_machine::schema::command::OfflineReason;
 use raftsman_state_machine::schema::row::{ActiveState, Row, TrackerRow, TrackerState};
-use raftsman_state_machine::{BaseError, Indexes, Key, ReadyGroup, Rows, StateMachine};
+use raftsman_state_machine::{BaseError, Indexes, Key, ReadRows, ReadyGroup, Rows, StateMachine};
 
 use super::calendar_expiry::{self, FiniteCalendar};
 use super::lost_trackers::{self, LostTracker, Presence};
@@ -223,9 +223,9 @@ fn backlogs(
             }
         }
         if let Some(run) = oldest.map(|(_, run)| run).or(candidates.first)
-            && let Some(job) = rows.job_row(run.job)?
+            && let Some(job) = rows.job(run.job)?
         {
-            let root = job.spec.extension.parent.as_ref().map(|parent| rows.job_row(parent.root.job));
+            let root = job.spec.extension.parent.as_ref().map(|parent| rows.job(parent.root.job));
             // The group's team may not know of a workflow in another node group.
             let root =
                 Some(root.transpose()?.flatten().unwrap_or(job)).filter(|root| root.spec.node_group == group);
@@ -259,7 +259,7 @@ pub(super) fn exclude_dead_children(
         return;
     }
     // The dead-run table also holds the failed children that are retained for their logs.
-    let is_child = |job| matches!(tables.job_row(job), Ok(Some(row)) if row.spec.extension.parent.is_some());
+    let is_child = |job| matches!(tables.job(job), Ok(Some(row)) if row.spec.extension.parent.is_some());
     for (group, counts) in groups {
         let counted = usize::try_from(counts.dead).unwrap_or(usize::MAX);
         let runs = indexes.dead_since(group, since).enumerate();

@@ -4,9 +4,10 @@
 use raftsman_domain::presentation::error_line;
 use raftsman_domain::shell_command::shell_word;
 use raftsman_domain::{AlarmRule, RunId};
-use raftsman_state_machine::query::failures::{FailureSelection, FailureState};
+use raftsman_state_machine::rules::failures::FailureState;
 use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
+use raftsman_state_machine::views::failure_selection::FailureSelection;
 use raftsman_state_machine::{BaseError, Rows};
 
 use super::AlarmView;

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use raftsman_domain::RunId;
 use raftsman_domain::presentation::{error_line, input_preview, job_name};
 use raftsman_protocol::{pb, timestamp};
-use raftsman_state_machine::query::failures::{EndOfRun, FailureSelection, cause_key, described_cause};
+use raftsman_state_machine::ReadRows;
+use raftsman_state_machine::rules::failures::{cause_key, described_cause};
 use raftsman_state_machine::schema::row::HistoryRow;
+use raftsman_state_machine::views::failure_selection::{EndOfRun, FailureSelection};
 
 use super::{Cause, Health, OpenFailure, Problem};
 
@@ -125,6 +127,6 @@ impl Health<'_> {
     }
 
     fn finished_run(&self, run: RunId) -> Option<Arc<HistoryRow>> {
-        self.rows.finished_run(run).ok().flatten()
+        self.rows.history_row(run).ok().flatten()
     }
 }

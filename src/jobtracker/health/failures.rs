@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, RunId, Scope, Timestamp};
-use raftsman_state_machine::query::failures::{FailureState, error_cause, failure_group};
+use raftsman_state_machine::rules::failures;
+use raftsman_state_machine::rules::failures::{FailureState, error_cause, failure_group};
 use raftsman_state_machine::schema::row::{HistoryRow, JobRow};
 use raftsman_state_machine::schema::run_summary::RunSummaryRow;
-use raftsman_state_machine::{BaseError, RunState, SKIPPED_BY_RESTORE};
+use raftsman_state_machine::{BaseError, ReadRows, RunState, SKIPPED_BY_RESTORE};
 
 use super::{Cause, Condition, Health, OpenFailure, OpenFailures, Problem, ProblemCode};
 
@@ -91,7 +92,7 @@ impl Health<'_> {
                 summary.last_error.clone(),
             )
         });
-        let Some((run, row)) = self.rows.current_failure((id, &job.spec), summary)? else {
+        let Some((run, row)) = failures::current_failure(self.rows, (id, &job.spec), summary)? else {
             // The summary outlasts the history. Below feature level 17, a dismissal does not update it.
             let last =
                 last.map(|last| self.rows.run(RunId { job: id, number: last.number })).transpose()?.flatten();

@@ -21,9 +21,9 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, Millis, NodeGroup, RunId, Timestamp};
 use raftsman_protocol::pb;
-use raftsman_state_machine::query::listing::schedules::Suspicion;
 use raftsman_state_machine::schema::row::{JobRow, PeriodicRow};
 use raftsman_state_machine::schema::target::TargetRoute;
+use raftsman_state_machine::views::listing::schedules::Suspicion;
 use raftsman_state_machine::{BaseError, Indexes, LoadSnapshot, Rows, RunState, Tables};
 
 use crate::JobTracker;
@@ -33,7 +33,7 @@ pub use advice::{Action, Advice, option};
 pub(crate) use problem::format_duration;
 pub use problem::{Cause, Condition, Problem};
 pub use problem_code::ProblemCode;
-pub use raftsman_state_machine::query::listing::open_failures::{OpenFailure, OpenFailures};
+pub use raftsman_state_machine::views::listing::open_failures::{OpenFailure, OpenFailures};
 pub use search::{Found, Search};
 
 /// How many active runs of one job are examined, starting with the oldest.

@@ -4,10 +4,10 @@
 //! operator wants it to wait, so a new way to wait is reported without being known here.
 
 use raftsman_domain::{JobId, JobSpec, Timestamp};
-use raftsman_state_machine::BaseError;
 use raftsman_state_machine::schema::row::{
     ActiveRun, ActiveState, FinalState, PeriodicRow, Recurrence, SkipReason,
 };
+use raftsman_state_machine::{BaseError, ReadRows};
 
 use super::{Assessment, Cause, Condition, Health, ProblemCode};
 

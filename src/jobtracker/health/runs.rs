@@ -6,11 +6,12 @@ use std::sync::Arc;
 use raftsman_domain::{AlarmRule, Children, NodeGroup, RunId, Step, Timestamp};
 use raftsman_protocol::pb::WaitReason;
 use raftsman_protocol::truncate_utf8;
-use raftsman_state_machine::BaseError;
-use raftsman_state_machine::query::steps::ChildOutcome;
+use raftsman_state_machine::rules::failures::has_failed_by_decision;
+use raftsman_state_machine::rules::steps::ChildOutcome;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, FinalState, HistoryRow, JobRow};
 use raftsman_state_machine::schema::run_summary::ERROR_EXCERPT_BYTES_MAX;
 use raftsman_state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowId};
+use raftsman_state_machine::{BaseError, ReadRows};
 
 use super::outcomes::{Overdue, has_restarted, running_since};
 use super::wait_reasons::WaitExplanation;
@@ -99,13 +100,13 @@ impl Tree {
 impl Health<'_> {
     /// Returns the root of any run, unless retention has removed its job.
     pub(super) fn root_of(&self, run: RunId) -> Result<Option<Root>, BaseError> {
-        let Some(own) = self.rows.job_row(run.job)? else { return Ok(None) };
+        let Some(own) = self.rows.job(run.job)? else { return Ok(None) };
         let (run, job) = match &own.spec.extension.parent {
-            Some(parent) => (parent.root, self.rows.job_row(parent.root.job)?),
+            Some(parent) => (parent.root, self.rows.job(parent.root.job)?),
             None => (run, Some(own)),
         };
         let Some(job) = job else { return Ok(None) };
-        let periodic = if job.spec.is_periodic() { self.rows.periodic_row(run.job)? } else { None };
+        let periodic = if job.spec.is_periodic() { self.rows.periodic(run.job)? } else { None };
         let (mut is_overtaken, mut overdue) = (false, None);
         if let Some(row) = periodic.filter(|row| !row.suspended)
             && let Some(live) = self.rows.active_run(run)?
@@ -118,7 +119,7 @@ impl Health<'_> {
     /// Returns the names of the steps that lead from the root to a run, such as `deploy/confirm`.
     pub(super) fn step_path(&self, run: RunId) -> Result<String, BaseError> {
         let (mut names, mut next) = (Vec::new(), run.job);
-        while let Some(job) = self.rows.job_row(next)?
+        while let Some(job) = self.rows.job(next)?
             && let Some(parent) = &job.spec.extension.parent
         {
             names.insert(0, parent.step.to_string());
@@ -230,7 +231,7 @@ impl Health<'_> {
             let is_lost = row.state == StepState::Running && row.failed > step.fan_out.tolerate;
             if is_required
                 && (row.state == StepState::Failed || is_lost)
-                && !self.rows.has_failed_by_decision(id, row)?
+                && !has_failed_by_decision(self.rows, id, row)?
             {
                 tree.problems.push(self.failed_step(root, run, (id, row))?);
             }

@@ -5,7 +5,7 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 use raftsman_domain::{AlarmRule, JobId, Millis, RunId, Schedule, Timestamp, WorkCalendar};
 use raftsman_state_machine::schema::row::{FinalState, JobRow, PeriodicRow, Recurrence, SkipReason};
 use raftsman_state_machine::schema::run_summary::RunSummaryRow;
-use raftsman_state_machine::{BaseError, Order, RunState};
+use raftsman_state_machine::{BaseError, Order, ReadRows, RunState};
 
 use super::failures::{BECAUSE_OF_DEADLINE, BECAUSE_OF_RESTORE};
 use super::{Cause, Condition, Health, Problem, ProblemCode, format_duration, read_indexes};

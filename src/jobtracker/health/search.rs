@@ -10,7 +10,7 @@ use std::ops::Bound;
 use raftsman_domain::{AlarmRule, AlarmSubject, JobId, NodeGroup, RunId, Scope, Timestamp};
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, PeriodicRow, Row};
-use raftsman_state_machine::{BaseError, Key};
+use raftsman_state_machine::{BaseError, Key, ReadRows};
 
 use super::failure_rows::CountedFailures;
 use super::{Condition, Health, OpenFailure, Problem, ProblemCode, read_indexes};
@@ -117,7 +117,7 @@ impl<'a> Search<'a> {
         suspects.sort_by_key(|(_, suspicion)| Reverse(*suspicion));
         self.found.is_incomplete |= suspects.len() > SCANNED_MAX;
         for (id, _) in suspects.into_iter().take(SCANNED_MAX) {
-            if let Some(periodic) = self.health.rows.periodic_row(id)? {
+            if let Some(periodic) = self.health.rows.periodic(id)? {
                 self.examine(id, Some(&periodic))?;
             }
         }
@@ -129,7 +129,7 @@ impl<'a> Search<'a> {
         let rows = self.health.rows;
         let Some(mut jobs) = rows.watched_jobs() else { return Ok(false) };
         for id in jobs.by_ref().take(WATCHED_MAX) {
-            let Some(job) = rows.job_row(id)? else { continue };
+            let Some(job) = rows.job(id)? else { continue };
             let last = RunId { job: id, number: job.next_number.saturating_sub(1) };
             if rows.active_run(last)?.is_some_and(|live| self.has_waited(&live)) {
                 self.add_job(id)?;
@@ -254,7 +254,7 @@ impl<'a> Search<'a> {
             if self.has_waited(&live)
                 && !live.periodic
                 && live.extension.child.is_none()
-                && let Some(job) = rows.job_row(run.job)?
+                && let Some(job) = rows.job(run.job)?
             {
                 // The first run of a queue stands for the others, but its alarm may go to other targets.
                 let is_first_of_audience = matches!(live.state, ActiveState::Ready { .. })
@@ -297,11 +297,11 @@ impl<'a> Search<'a> {
         if !self.examined.insert(id) {
             return Ok(());
         }
-        let Some(job) = rows.job_row(id)? else { return Ok(()) };
+        let Some(job) = rows.job(id)? else { return Ok(()) };
         if job.spec.extension.parent.is_some() || !self.scope.has_job(&job.spec) {
             return Ok(());
         }
-        let read = if periodic.is_none() && job.spec.is_periodic() { rows.periodic_row(id)? } else { None };
+        let read = if periodic.is_none() && job.spec.is_periodic() { rows.periodic(id)? } else { None };
         let assessment = self.health.assess(id, &job, periodic.or(read.as_deref()))?;
         let limit = job
             .spec

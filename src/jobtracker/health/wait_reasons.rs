@@ -17,8 +17,8 @@ use raftsman_state_machine::schema::job_alarm::LAST_ERROR;
 use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, Hold};
 use raftsman_state_machine::{
-    BaseError, GateCause, GateWait, GroupPause, JobView, LoadSnapshot, ProcessHold, Rows, RunState, RunView,
-    TrackerView,
+    BaseError, GateCause, GateWait, GroupPause, JobView, LoadSnapshot, ProcessHold, ReadRows, Rows, RunState,
+    RunView, TrackerView,
 };
 
 use super::{IndexReader, read_indexes};

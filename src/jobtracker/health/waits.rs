@@ -7,7 +7,7 @@ use raftsman_domain::{JobId, JobSpec, Kind, Millis, NodeGroup, RunId, TaskId, Ti
 use raftsman_protocol::pb::WaitReason;
 use raftsman_state_machine::schema::alarm::AlarmRow;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
-use raftsman_state_machine::{BaseError, GateCause, GateWait, HaltedKey, RunState, TrippedKey};
+use raftsman_state_machine::{BaseError, GateCause, GateWait, HaltedKey, ReadRows, RunState, TrippedKey};
 
 use super::runs::Root;
 use super::wait_reasons::{WaitDetail, WaitExplanation, key_of_gate, label_list, last_error, parked};
@@ -186,7 +186,7 @@ impl Health<'_> {
         let own = self.spec_in(node_group, trip.run.job)?;
         // A step has neither the owner nor the tags by which its workflow's alarms are routed.
         let root = own.extension.parent.as_ref().map(|parent| parent.root.job);
-        let root = root.map(|job| self.rows.job_row(job)).transpose()?.flatten().zip(root);
+        let root = root.map(|job| self.rows.job(job)).transpose()?.flatten().zip(root);
         let (job, spec) = match root {
             Some((row, job)) if row.spec.node_group == *node_group => (job, Arc::clone(&row.spec)),
             Some(_) | None => (trip.run.job, own),
@@ -234,7 +234,7 @@ impl Health<'_> {
 
     /// A key stays halted or tripped after its job has been deleted, purged or moved.
     fn spec_in(&self, group: &NodeGroup, job: JobId) -> Result<Arc<JobSpec>, BaseError> {
-        if let Some(row) = self.rows.job_row(job)?.filter(|row| row.spec.node_group == *group) {
+        if let Some(row) = self.rows.job(job)?.filter(|row| row.spec.node_group == *group) {
             return Ok(Arc::clone(&row.spec));
         }
         let task = TaskId::new(job.to_string()).expect("a job id is a valid name");

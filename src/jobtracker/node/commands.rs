@@ -9,7 +9,7 @@ use raftsman_domain::{JobSpec, TokenId};
 use raftsman_raft::{
     Digest, ForwardError, ForwardTarget, Forwarded, ForwardedCaller, Leadership, NotApplied, Submitter,
 };
-use raftsman_state_machine::{Command, Envelope, JobState, Reply};
+use raftsman_state_machine::{Command, Envelope, JobState, ReadRows, Reply};
 use tokio::sync::oneshot;
 
 use super::JobTracker;

@@ -14,7 +14,7 @@ use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanLinks};
 
 use raftsman_domain::{Action, JobSpec, RunId, Schedule, Timestamp};
 use raftsman_state_machine::schema::row::{Attempt, AttemptEnd, FinalState, HistoryRow};
-use raftsman_state_machine::{BaseError, Rows, RunState};
+use raftsman_state_machine::{BaseError, ReadRows, Rows, RunState};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 /// A parsed W3C `traceparent` header.
@@ -55,12 +55,12 @@ fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
 /// Returns the spans of a run. The list is empty unless the run has ended and its submitter's trace is
 /// sampled.
 pub(super) fn spans(rows: &Rows<'_>, run: RunId) -> Result<Vec<SpanData>, BaseError> {
-    let Some(job) = rows.job_row(run.job)? else { return Ok(Vec::new()) };
+    let Some(job) = rows.job(run.job)? else { return Ok(Vec::new()) };
     let parent = job.spec.trace.as_ref().and_then(|trace| TraceParent::parse(&trace.traceparent));
     let Some(parent) = parent.filter(|parent| parent.sampled) else { return Ok(Vec::new()) };
     let Some(row) = ended_row(rows, run)? else { return Ok(Vec::new()) };
     let root = job.spec.extension.parent.as_ref().map_or(run, |parent| parent.root);
-    let root_job = if root == run { Some(Arc::clone(&job)) } else { rows.job_row(root.job)? };
+    let root_job = if root == run { Some(Arc::clone(&job)) } else { rows.job(root.job)? };
     let trace = if root_job.is_some_and(|job| is_periodic(&job.spec)) {
         xxh3_128(&[&parent.trace[..], root.to_string().as_bytes()].concat()).to_be_bytes()
     } else {
@@ -74,7 +74,7 @@ pub(super) fn with_ended_ancestors(rows: &Rows<'_>, runs: &[RunId]) -> Result<Ve
     let mut all: BTreeSet<RunId> = runs.iter().copied().collect();
     let mut unvisited = runs.to_vec();
     while let Some(run) = unvisited.pop() {
-        let job = rows.job_row(run.job)?;
+        let job = rows.job(run.job)?;
         let Some(parent) = job.and_then(|job| job.spec.extension.parent.as_ref().map(|parent| parent.run))
         else {
             continue;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use raftsman_domain::{Clock, Millis, SystemClock};
-use raftsman_state_machine::{Key, Reply};
+use raftsman_state_machine::{Key, ReadRows, Reply};
 
 use super::super::{ProposeError, RaftConfig, ReadError, Role, pb};
 use super::cluster::{Cluster, TIMEOUT, command, entry, run_scenario, stable_leader};

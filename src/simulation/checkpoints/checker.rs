@@ -11,7 +11,7 @@ use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, Checkpoint
 use raftsman_state_machine::schema::command::{Retry, RetryTarget};
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::FinalState;
-use raftsman_state_machine::{Applied, Command, LogEntry, Reply, StateMachine};
+use raftsman_state_machine::{Applied, Command, LogEntry, ReadRows, Reply, StateMachine};
 
 use super::store_model::{StoreContents, StoreModel};
 use crate::coverage::RareEvent;

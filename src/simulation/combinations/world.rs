@@ -20,7 +20,7 @@ use raftsman_state_machine::schema::reply::{Push, SubmitReply, UpdateReply};
 use raftsman_state_machine::schema::row::{ActiveRun, FinalState, PeriodicRow, Recurrence, Row, SkipReason};
 use raftsman_state_machine::schema::workflow::Emit;
 use raftsman_state_machine::{
-    Command, EmptyBaseStore, Key, LogEntry, Order, Reply, RunState, RunView, StateMachine,
+    Command, EmptyBaseStore, Key, LogEntry, Order, ReadRows, Reply, RunState, RunView, StateMachine,
 };
 
 use super::case::{Case, Event, Field, SIGNAL, Shape, Way, hours, job, step, time, workflow};
@@ -136,8 +136,7 @@ impl World {
     }
 
     fn run(&mut self, command: Command) -> Reply {
-        let revision =
-            |world: &World| world.machine.tables().job_row(world.job).unwrap().map(|row| row.revision);
+        let revision = |world: &World| world.machine.tables().job(world.job).unwrap().map(|row| row.revision);
         let (before, may_edit) = (revision(self), completeness::may_edit(&command));
         let entry = LogEntry::new(self.now, [command]);
         let mut applied = self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
@@ -386,11 +385,11 @@ impl World {
     }
 
     fn spec(&self) -> Arc<JobSpec> {
-        Arc::clone(&self.machine.tables().job_row(self.job).unwrap().unwrap().spec)
+        Arc::clone(&self.machine.tables().job(self.job).unwrap().unwrap().spec)
     }
 
     fn periodic(&self) -> Option<Arc<PeriodicRow>> {
-        self.machine.tables().periodic_row(self.job).unwrap()
+        self.machine.tables().periodic(self.job).unwrap()
     }
 
     fn is_scheduled(&self) -> bool {

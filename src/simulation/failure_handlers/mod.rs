@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, RunId};
 use raftsman_state_machine::schema::row::{FinalState, SkipReason};
-use raftsman_state_machine::{Applied, Effect, StateMachine};
+use raftsman_state_machine::{Applied, Effect, ReadRows, StateMachine};
 
 use super::coverage::RareEvent;
 use super::history::{CheckFailure, History};
@@ -39,7 +39,7 @@ pub(super) fn check_entry(
 }
 
 fn check_end(run: RunId, machine: &StateMachine, history: &mut History) -> Result<(), CheckFailure> {
-    let Some(row) = machine.tables().finished_run(run).expect("memory") else { return Ok(()) };
+    let Some(row) = machine.tables().history_row(run).expect("memory") else { return Ok(()) };
     let mut revisions = history.jobs.get(&run.job).into_iter().flatten();
     let Some(revision) = revisions.find(|revision| revision.number == row.revision) else { return Ok(()) };
     let has_failed = matches!(
@@ -59,7 +59,7 @@ fn check_end(run: RunId, machine: &StateMachine, history: &mut History) -> Resul
             Err(format!("it is {:?} without a handler", row.final_state))
         };
     };
-    let handler = machine.tables().job_row(id).expect("memory").ok_or("its handler does not exist")?;
+    let handler = machine.tables().job(id).expect("memory").ok_or("its handler does not exist")?;
     let failure = handler.spec.extension.failure.as_ref().ok_or("its handler has no failure")?;
     if !is_wanted || (failure.run, &failure.error, &handler.spec.params) != (run, &row.error, &spec.params) {
         return Err(format!("it is {:?} and has the handler {:?}", row.final_state, handler.spec));

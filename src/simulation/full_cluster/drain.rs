@@ -2,8 +2,8 @@
 //! converge and satisfy every guarantee.
 
 use raftsman_domain::JobId;
-use raftsman_state_machine::StateMachine;
 use raftsman_state_machine::schema::command::JobRef;
+use raftsman_state_machine::{ReadRows, StateMachine};
 use raftsman_storage::simulated_disk::DiskBehavior;
 
 use super::super::history::CheckFailure;
@@ -142,7 +142,7 @@ impl World {
     /// Returns the jobs that still have a recurrence.
     fn periodic_jobs(&self) -> Vec<JobId> {
         let is_recurring =
-            |machine: &StateMachine, job: &JobId| matches!(machine.tables().periodic_row(*job), Ok(Some(_)));
+            |machine: &StateMachine, job: &JobId| matches!(machine.tables().periodic(*job), Ok(Some(_)));
         let jobs = self.history.jobs.keys().copied();
         self.read_leader(|machine| jobs.filter(|job| is_recurring(machine, job)).collect())
             .unwrap_or_default()

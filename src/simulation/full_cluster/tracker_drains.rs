@@ -5,8 +5,8 @@
 //! TaskTracker that was asked to exit must do so, and its successor must stay.
 
 use raftsman_domain::{ExecutionId, Millis};
-use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::command::{Drain, Undrain};
+use raftsman_state_machine::{Command, ReadRows};
 
 use super::trackers::KEEPALIVE;
 use super::world::{SKEW, SimEvent, World};
@@ -70,7 +70,7 @@ impl World {
 
     fn must_exit(&self, number: usize) -> bool {
         let tracker = &self.trackers[number];
-        let row = self.applied_log.machine.tables().tracker_row(&tracker.node_group, &tracker.identity);
+        let row = self.applied_log.machine.tables().tracker(&tracker.node_group, &tracker.identity);
         row.expect("a disk in memory does not fail")
             .is_some_and(|row| row.drained.as_ref().is_some_and(|drained| drained.leave))
     }

@@ -11,7 +11,7 @@ use raftsman_state_machine::schema::gate::GateChange;
 use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::AttemptEnd;
-use raftsman_state_machine::{Applied, Command, Envelope, LogEntry, Reply, StateMachine};
+use raftsman_state_machine::{Applied, Command, Envelope, LogEntry, ReadRows, Reply, StateMachine};
 
 use crate::coverage::RareEvent;
 use crate::history::{CheckFailure, History};
@@ -140,7 +140,7 @@ impl BreakerChecker {
         let attempts = match machine.tables().active_run(execution.run).expect("memory") {
             Some(live) => live.attempts.clone(),
             None => {
-                let row = machine.tables().finished_run(execution.run).expect("memory");
+                let row = machine.tables().history_row(execution.run).expect("memory");
                 row.map(|row| row.attempts.clone()).unwrap_or_default()
             }
         };

@@ -15,7 +15,7 @@ use raftsman_domain::{
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
 use raftsman_state_machine::schema::reply::{OperationReply, Push, SubmitReply};
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, AttemptEnd, FinalState, HistoryRow};
-use raftsman_state_machine::{Applied, Command, Envelope, LogEntry, Reply, RunState, StateMachine};
+use raftsman_state_machine::{Applied, Command, Envelope, LogEntry, ReadRows, Reply, RunState, StateMachine};
 
 use crate::coverage::RareEvent;
 use crate::history::{CheckFailure, History};
@@ -136,8 +136,8 @@ impl StartChecker {
         let before = std::mem::take(&mut self.runs);
         let mut ids: Vec<RunId> = before.keys().copied().collect();
         for job in &self.active_jobs {
-            let of_job = tables.job_row(*job).expect("memory").map_or(0, |row| row.next_number);
-            let end = tables.periodic_row(*job).expect("memory").map_or(of_job, |row| row.next_number);
+            let of_job = tables.job(*job).expect("memory").map_or(0, |row| row.next_number);
+            let end = tables.periodic(*job).expect("memory").map_or(of_job, |row| row.next_number);
             let first = self.next_numbers.insert(*job, end).unwrap_or(0);
             ids.extend((first..end).map(|number| RunId { job: *job, number }));
         }
@@ -159,7 +159,7 @@ impl StartChecker {
         }
         let with_runs: BTreeSet<JobId> = self.runs.keys().map(|run| run.job).collect();
         self.active_jobs
-            .retain(|job| with_runs.contains(job) || tables.periodic_row(*job).expect("memory").is_some());
+            .retain(|job| with_runs.contains(job) || tables.periodic(*job).expect("memory").is_some());
     }
 
     fn failed(&mut self, id: RunId, run: &ActiveRun, history: &mut History) {
@@ -199,8 +199,7 @@ impl StartChecker {
     /// A manual run lifts a halt of its job, unless it stands for another occurrence.
     fn repeated(&mut self, retry: RunId, machine: &StateMachine, history: &mut History) {
         let tables = machine.tables();
-        let is_periodic =
-            tables.job_row(retry.job).expect("memory").is_some_and(|job| job.spec.is_periodic());
+        let is_periodic = tables.job(retry.job).expect("memory").is_some_and(|job| job.spec.is_periodic());
         let planned = |run: RunId| {
             tables.run(run).expect("memory").map(|view| match view.state {
                 RunState::Active(run) => run.planned(),
@@ -364,7 +363,7 @@ fn is_ended_by_suspension(machine: &StateMachine, id: RunId, row: &HistoryRow) -
             .attempts
             .last()
             .is_some_and(|attempt| attempt.end != AttemptEnd::Completed(Action::ExecuteFailed))
-        && machine.tables().job_row(id.job).expect("memory").is_some_and(|job| job.suspended.is_some())
+        && machine.tables().job(id.job).expect("memory").is_some_and(|job| job.suspended.is_some())
 }
 
 #[test]

@@ -10,12 +10,13 @@ use raftsman_domain::{JobId, JobSpec, Millis, Schedule, TaskId};
 
 use super::common::idempotency;
 use super::{change_gate, resume, retry, submit, suspend, update};
+use crate::ReadRows;
 use crate::lifecycle::active::is_active;
 use crate::lifecycle::{end, revision_history, run_summary, start};
-use crate::query::job_set::{
+use crate::rules::job_set::{
     Decision, JobPlan, Planner, Step, estimated_position, has_same_work, moves_end, pending_gates,
 };
-use crate::query::work::position;
+use crate::rules::work::position;
 use crate::schema::command::{JobOperation, JobRef, RequestKey, Retry, RetryFrom, Suspend};
 use crate::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, SetMemberRow,
@@ -89,11 +90,11 @@ fn execute(
     let spec = &plan.desired;
     // An unchanged job also restores its gate, if that was deleted.
     if plan.result.outcome != ApplyOutcome::Ended {
-        let pending = pending_gates(definition, &|key| change.get(key))?;
+        let pending = pending_gates(definition, change)?;
         pending.iter().try_for_each(|gate| change_gate::put_declared(change, gate))?;
     }
     if let Some(old_task) = &plan.renamed_from {
-        let holder = change.task_key(&spec.node_group, old_task)?;
+        let holder = change.find_job(&spec.node_group, old_task)?;
         change.delete(Key::SetMember(spec.node_group.clone(), old_task.clone()))?;
         change.delete(Key::TaskKey(spec.node_group.clone(), old_task.clone()))?;
         if let Some((id, old)) =
@@ -221,7 +222,7 @@ fn create_job(
     predecessor: Option<&SetMemberRow>,
 ) -> Result<JobId, BaseError> {
     let spec = &plan.desired;
-    let previous = change.task_key(&spec.node_group, &spec.task_id)?;
+    let previous = change.find_job(&spec.node_group, &spec.task_id)?;
     let id = match definition.extension.suspended || plan.suspends == Some(true) {
         true => {
             // A declared suspension has no end.

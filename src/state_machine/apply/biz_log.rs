@@ -5,6 +5,7 @@
 
 use raftsman_domain::{BizLogLine, RunId, Timestamp};
 
+use crate::ReadRows;
 use crate::schema::command::{BizLog, ExecutionLines};
 use crate::schema::level::Rule;
 use crate::schema::reply::Reply;

@@ -9,6 +9,7 @@ mod approval;
 
 use raftsman_domain::JobId;
 
+use crate::ReadRows;
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::is_active;
 use crate::lifecycle::stop::cancel_run;

@@ -4,6 +4,7 @@
 
 use raftsman_domain::{JobId, RunId};
 
+use crate::ReadRows;
 use crate::apply::common::idempotency;
 use crate::lifecycle::active::had_only_run;
 use crate::lifecycle::stop::cancel_run;

@@ -3,8 +3,9 @@
 //! The API has selected the runs from a snapshot, so each one is checked again here. A run that was dispatched in between
 //! is left alone. Each job ends as after a `Cancel`, with its line in the job log.
 
+use crate::ReadRows;
 use crate::lifecycle::stop::cancel_run;
-use crate::query::listing::unstarted::{is_unchanged_one_shot, is_unstarted};
+use crate::rules::unstarted::{is_unchanged_one_shot, is_unstarted};
 use crate::schema::command::CancelWaiting;
 use crate::schema::limits::CANCEL_WAITING_MAX;
 use crate::schema::reply::{Reply, SweepReply};

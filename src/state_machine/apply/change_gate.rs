@@ -6,7 +6,7 @@ use raftsman_domain::{FieldError, GateKey, GateLimits, JobGate, JobSet, JobSpec,
 
 use crate::index::gates::GateState;
 use crate::lifecycle::gates;
-use crate::query::references::{self, Declaration};
+use crate::rules::references::{self, Declaration};
 use crate::schema::gate::{ChangeGate, GateChange, GateRow};
 use crate::schema::key::Key;
 use crate::schema::level::COMPOSITION;
@@ -74,7 +74,7 @@ pub(super) fn declare_after_update(
     (old, new): (&JobSpec, &JobSpec),
     named: Option<&JobGate>,
 ) -> Result<(), BaseError> {
-    let mut pending = references::pending_declarations(new, &|key| change.get(key))?;
+    let mut pending = references::pending_declarations(new, change)?;
     if change.feature_level() >= COMPOSITION {
         pending.retain(|it| {
             it.current.is_none()

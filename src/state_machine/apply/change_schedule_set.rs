@@ -4,9 +4,10 @@
 use raftsman_domain::{JobId, Scope};
 
 use super::prune_jobs;
+use crate::ReadRows;
 use crate::lifecycle::{occurrences, suspension};
-use crate::query::job_set::{definition_hash, work_hash};
-use crate::query::schedule_set::Declared;
+use crate::rules::job_set::{definition_hash, work_hash};
+use crate::rules::schedule_set::Declared;
 use crate::schema::command::RequestKey;
 use crate::schema::job_set::{MemberExtension, SetMemberRow};
 use crate::schema::reply::Reply;

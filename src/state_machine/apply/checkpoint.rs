@@ -6,6 +6,7 @@ use bytes::Bytes;
 use raftsman_domain::checkpoint::limits::WAIT_MAX;
 use raftsman_domain::{RunId, Timestamp};
 
+use crate::ReadRows;
 use crate::lifecycle::checkpoints::{Checked, at_most_once, concurrent_waits, store, waits};
 use crate::schema::checkpoint::{
     CheckpointKind, CheckpointOperation, CheckpointReply, CheckpointRow, RunWait, WaitOperation, WaitState,

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use raftsman_domain::{Action, RunId, Timestamp};
 
 use super::dismiss::dismiss_run;
+use crate::ReadRows;
 use crate::lifecycle::checkpoints::{at_most_once, lost_executions, parking};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::gates::breakers;

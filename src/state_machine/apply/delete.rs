@@ -10,8 +10,7 @@ use raftsman_domain::{JobId, RunId};
 use crate::apply::cancel;
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::end;
-use crate::query::job_set::StoredJob;
-use crate::retention;
+use crate::rules::job_set::StoredJob;
 use crate::schema::command::{JobOperation, JobRef};
 use crate::schema::effect::Effect;
 use crate::schema::job_set::SetMemberRow;
@@ -22,6 +21,7 @@ use crate::schema::revision::REVISIONS_MAX;
 use crate::schema::row::{JobRow, Requester, StoredReply};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
+use crate::{ReadRows, retention};
 
 pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &command.request, |change| {
@@ -80,7 +80,7 @@ fn forget_definition(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result
 /// Removes the job row, frees the task key and marks the remaining rows for cleanup. The job must have no
 /// active run.
 fn remove_job(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<(), BaseError> {
-    let key = change.task_key(&job.spec.node_group, &job.spec.task_id)?;
+    let key = change.find_job(&job.spec.node_group, &job.spec.task_id)?;
     if key == Some(id) {
         change.delete(Key::TaskKey(job.spec.node_group.clone(), job.spec.task_id.clone()))?;
     }

@@ -6,6 +6,7 @@
 use raftsman_domain::{Identity, Labels};
 
 use super::{pause_cluster, tracker_online};
+use crate::ReadRows;
 use crate::schema::command::DeleteGroup;
 use crate::schema::key::Key;
 use crate::schema::reply::{Rejection, Reply};

@@ -3,7 +3,6 @@
 
 use raftsman_domain::RunId;
 
-use crate::Resolution;
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::{dead_queue, job_alarms};
 use crate::schema::command::{Dismiss, RunRef};
@@ -12,6 +11,7 @@ use crate::schema::reply::{OperationReply, Rejection, Reply};
 use crate::schema::row::{FinalState, HistoryRow, LoggedOperation, Requester, StoredReply};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
+use crate::{ReadRows, Resolution};
 
 pub(super) fn apply(change: &mut Change<'_>, dismiss: &Dismiss) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &dismiss.request, |change| {

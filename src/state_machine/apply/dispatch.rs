@@ -13,6 +13,7 @@ use std::collections::{BTreeSet, BinaryHeap};
 
 use raftsman_domain::{ExecutionId, Identity, RunId};
 
+use crate::ReadRows;
 use crate::index::active::{Indexes, ReadyGroup, ReadyRank};
 use crate::lifecycle::checkpoints::waits;
 use crate::lifecycle::start::{overlap, quarantine, resubmission, shard_deadline};

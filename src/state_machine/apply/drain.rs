@@ -2,6 +2,7 @@
 //! current executions continue. An offline TaskTracker can be drained too, so that it stays idle when it
 //! returns, but only an online one can be asked to exit.
 
+use crate::ReadRows;
 use crate::lifecycle::routing;
 use crate::schema::command::Drain;
 use crate::schema::effect::Effect;

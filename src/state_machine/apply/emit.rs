@@ -1,5 +1,6 @@
 //! Stages the items and steps of a current execution.
 
+use crate::ReadRows;
 use crate::lifecycle::workflow::output;
 use crate::schema::reply::{Rejection, Reply};
 use crate::schema::row::ActiveRun;

@@ -4,6 +4,7 @@
 
 use raftsman_domain::{Millis, NodeGroup};
 
+use crate::ReadRows;
 use crate::lifecycle::feedback;
 use crate::schema::command::{FeedbackFailed, FeedbackFailure};
 use crate::schema::effect::Effect;
@@ -27,7 +28,7 @@ fn record_failure(
     group: &NodeGroup,
     failure: &FeedbackFailure,
 ) -> Result<(), BaseError> {
-    let Some(row) = change.feedback(group, failure.run)? else { return Ok(()) };
+    let Some(row) = change.feedback_row(group, failure.run)? else { return Ok(()) };
     let is_current = matches!(row.state, FeedbackState::Pending { .. }) && row.tries + 1 == failure.attempt;
     if !is_current {
         return Ok(());

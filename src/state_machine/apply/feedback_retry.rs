@@ -1,6 +1,7 @@
 //! Redelivers feedback now, at an operator's request. Dead letters become pending again with a reset attempt
 //! count. They remain dead letters if the pending list is full.
 
+use crate::ReadRows;
 use crate::lifecycle::feedback;
 use crate::schema::command::FeedbackRetry;
 use crate::schema::effect::Effect;
@@ -14,10 +15,10 @@ pub(super) fn apply(change: &mut Change<'_>, retry: &FeedbackRetry) -> Result<Re
     let pending_max = change.limits().feedback_max;
     let mut moved = 0;
     for run in feedback::selected_runs(change, group, &retry.selector) {
-        let Some(row) = change.feedback(group, run)? else { continue };
+        let Some(row) = change.feedback_row(group, run)? else { continue };
         let due = matches!(row.state, FeedbackState::Pending { next_try } if next_try <= now);
         let was_dead = matches!(row.state, FeedbackState::Dead { .. });
-        let waiting = change.feedback_group(group)?.map_or(0, |counts| counts.pending);
+        let waiting = change.feedback_group_row(group)?.map_or(0, |counts| counts.pending);
         if due || was_dead && waiting >= pending_max {
             continue;
         }

@@ -1,6 +1,6 @@
 //! Routes each command to the module that is named after it.
 //!
-//! `envelope` handles what surrounds a command, and `common` holds the code that several commands share.
+//! `entry` applies the commands of a log entry, `envelope` handles what surrounds each, and `common` holds the code that several commands share.
 
 mod ack_feedback;
 mod alarms_notified;
@@ -18,9 +18,10 @@ mod complete;
 mod delete;
 mod delete_group;
 mod dismiss;
-pub(super) mod dispatch;
+mod dispatch;
 mod drain;
 mod emit;
+pub(crate) mod entry;
 pub(crate) mod envelope;
 mod feedback_drop;
 mod feedback_failed;

@@ -1,5 +1,6 @@
 //! Submits the jobs of outbox rows, and records each row in the same command. `schema::outbox` has the states of a row.
 
+use crate::ReadRows;
 use crate::schema::command::Submit;
 use crate::schema::key::Key;
 use crate::schema::outbox::{ConfirmOutbox, OutboxRowId, OutboxRowState, OutboxRows};

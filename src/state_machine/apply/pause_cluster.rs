@@ -3,6 +3,7 @@
 
 use raftsman_domain::NodeGroup;
 
+use crate::ReadRows;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
 use crate::schema::pause::{ClusterPause, PauseCluster, RESUMED_GROUPS_MAX};
@@ -14,7 +15,7 @@ use crate::tables::transaction::Change;
 pub(super) fn pause(change: &mut Change<'_>, command: &PauseCluster) -> Result<Reply, BaseError> {
     let request = Hold::new(change.now(), &command.by, &command.reason, command.until);
     let old = change.cluster_pause(command.scope)?;
-    let mut new = match (command.scope, old.as_deref()) {
+    let mut new = match (command.scope, old.as_ref()) {
         (ClusterPause::Groups, Some(old)) => old.lengthened_by(request).unwrap_or_else(|| old.clone()),
         // Like any silence, it takes the new end, and keeps its start so that it still covers the alarms raised in it.
         (ClusterPause::Alarms, Some(old)) if old.until().is_none_or(|until| until > change.now()) => {
@@ -24,7 +25,7 @@ pub(super) fn pause(change: &mut Change<'_>, command: &PauseCluster) -> Result<R
         _ => request,
     };
     new.extension.resumed_groups.clear();
-    if old.as_deref() == Some(&new) {
+    if old.as_ref() == Some(&new) {
         return Ok(Reply::Changed(false));
     }
     change.put_pause(Key::ClusterPause(command.scope), new)?;
@@ -50,7 +51,7 @@ pub(super) fn exempt(change: &mut Change<'_>, group: &NodeGroup) -> Result<bool,
     if resumed.len() >= RESUMED_GROUPS_MAX || !resumed.insert(group.clone()) {
         return Ok(false);
     }
-    change.put_pause(Key::ClusterPause(ClusterPause::Groups), *pause)?;
+    change.put_pause(Key::ClusterPause(ClusterPause::Groups), pause)?;
     Ok(true)
 }
 
@@ -59,7 +60,7 @@ pub(super) fn on_group_deleted(change: &mut Change<'_>, group: &NodeGroup) -> Re
     if let Some(mut pause) = change.cluster_pause(ClusterPause::Groups)?
         && pause.extension.resumed_groups.remove(group)
     {
-        change.put_pause(Key::ClusterPause(ClusterPause::Groups), *pause)?;
+        change.put_pause(Key::ClusterPause(ClusterPause::Groups), pause)?;
     }
     Ok(())
 }

@@ -5,6 +5,7 @@
 //! long the pause lasts. Start deadlines still apply, and a job that relies on its previous cycle skips an
 //! occurrence while an earlier run waits. An unknown group can be paused before its first job is submitted.
 
+use crate::ReadRows;
 use crate::schema::command::PauseQueue;
 use crate::schema::key::Key;
 use crate::schema::reply::Reply;
@@ -15,7 +16,7 @@ use crate::tables::transaction::Change;
 /// A second pause changes the first only if it ends later.
 pub(super) fn apply(change: &mut Change<'_>, pause: &PauseQueue) -> Result<Reply, BaseError> {
     let request = Hold::new(change.now(), &pause.by, &pause.reason, pause.until);
-    let hold = match change.paused(&pause.node_group)? {
+    let hold = match change.own_pause(&pause.node_group)? {
         Some(old) => old.lengthened_by(request),
         None => Some(request),
     };

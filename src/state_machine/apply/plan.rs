@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{Millis, MisfirePolicy, Timestamp};
 
+use crate::ReadRows;
 use crate::lifecycle::{end, occurrences};
 use crate::schema::command::{JobPlan, Plan, SkippedRange};
 use crate::schema::level::COMPOSITION;

@@ -5,11 +5,12 @@ use raftsman_domain::{JobId, NodeGroup, TaskId};
 
 use super::cancel;
 use super::common::idempotency;
+use crate::ReadRows;
 use crate::lifecycle::stop::cancel_run;
 use crate::lifecycle::workflow::halt;
 use crate::lifecycle::{end, occurrences, revision_history, suspension};
-use crate::query::job_set::applied_job;
-use crate::query::job_set::held_runs::{is_held_at_gate, is_held_workflow};
+use crate::rules::job_set::applied_job;
+use crate::rules::job_set::held_runs::{is_held_at_gate, is_held_workflow};
 use crate::schema::job_set::{PruneJobs, SetMemberRow};
 use crate::schema::key::Key;
 use crate::schema::level::{CHECKPOINTS, COMPOSITION, Rule};

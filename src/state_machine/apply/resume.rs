@@ -4,6 +4,7 @@
 
 use raftsman_domain::{JobId, JobSpec, Millis, RunId, Timestamp};
 
+use crate::ReadRows;
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::is_active;
 use crate::lifecycle::workflow::{approval, control};

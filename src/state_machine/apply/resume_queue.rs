@@ -4,6 +4,7 @@
 use raftsman_domain::NodeGroup;
 
 use super::pause_cluster;
+use crate::ReadRows;
 use crate::schema::command::ResumeQueue;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
@@ -14,7 +15,7 @@ use crate::tables::transaction::Change;
 pub(super) fn apply(change: &mut Change<'_>, resume: &ResumeQueue) -> Result<Reply, BaseError> {
     let group = &resume.node_group;
     let is_exempted = pause_cluster::exempt(change, group)?;
-    if !is_exempted && change.paused(group)?.is_none() {
+    if !is_exempted && change.own_pause(group)?.is_none() {
         return Ok(Reply::Changed(false));
     }
     lift_own_pause(change, group)?;

@@ -7,7 +7,6 @@
 
 use raftsman_domain::{JobId, JobSpec, RunId};
 
-use crate::Resolution;
 use crate::apply::common::{idempotency, job_lookup, planned_run};
 use crate::lifecycle::active::is_active;
 use crate::lifecycle::checkpoints::{changed_input, inheritance};
@@ -21,6 +20,7 @@ use crate::schema::row::{FinalState, HistoryRow, LoggedOperation, Requester, Sto
 use crate::schema::workflow::StepChoices;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
+use crate::{ReadRows, Resolution};
 
 type RetryResult = Result<Result<RunId, Rejection>, BaseError>;
 

@@ -4,6 +4,7 @@
 
 use raftsman_domain::{AlarmId, AlarmRule, AlarmSubject};
 
+use crate::ReadRows;
 use crate::lifecycle::alarm_queue;
 use crate::schema::alarm::{AlarmReading, AlarmRow};
 use crate::schema::command::{AlarmState, SetAlarms};

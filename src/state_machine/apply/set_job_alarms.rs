@@ -5,6 +5,7 @@
 
 use raftsman_domain::{AlarmRule, AlarmSubject};
 
+use crate::ReadRows;
 use crate::lifecycle::job_alarms::{erasure, rows};
 use crate::schema::command::AlarmState;
 use crate::schema::job_alarm::{AlarmJob, SetJobAlarms};

@@ -1,6 +1,7 @@
 //! Overrides a TaskTracker's concurrency. Lowering it does not reclaim any execution; the new value takes
 //! effect as executions end.
 
+use crate::ReadRows;
 use crate::schema::command::SetSlots;
 use crate::schema::effect::Effect;
 use crate::schema::limits::CAPACITY_MAX;

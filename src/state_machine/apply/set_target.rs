@@ -1,5 +1,6 @@
 //! Creates, replaces or deletes a notification target.
 
+use crate::ReadRows;
 use crate::lifecycle::job_alarms::run_reports;
 use crate::schema::key::Key;
 use crate::schema::reply::{Rejection, Reply};

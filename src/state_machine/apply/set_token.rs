@@ -1,6 +1,7 @@
 //! Creates or revokes an API token, or records its use. Revoking deletes the token, so it stops
 //! authenticating at this log entry.
 
+use crate::ReadRows;
 use crate::schema::key::Key;
 use crate::schema::reply::Reply;
 use crate::schema::row::Row;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, RunId};
 
+use crate::ReadRows;
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::checkpoints::{signal_reports, signals};
 use crate::lifecycle::workflow::signal_step;

@@ -1,6 +1,7 @@
 //! Starts, changes or ends a silence. A silenced alarm is still raised and recovers as usual, but sends no
 //! notifications.
 
+use crate::ReadRows;
 use crate::schema::alarm::SilenceRow;
 use crate::schema::command::SilenceAlarm;
 use crate::schema::key::Key;

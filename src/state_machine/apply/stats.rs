@@ -6,6 +6,7 @@
 
 use raftsman_domain::Timestamp;
 
+use crate::ReadRows;
 use crate::schema::command::{GroupSample, Stats, TrackerSample};
 use crate::schema::extension::GroupExtension;
 use crate::schema::key::Key;

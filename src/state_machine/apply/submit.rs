@@ -5,6 +5,7 @@ use std::sync::Arc;
 use raftsman_domain::{Debounce, JobId, JobSpec, OnConflict, RunId, Timestamp};
 
 use super::update;
+use crate::ReadRows;
 use crate::apply::common::{audit_records, idempotency};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::start::{position, resubmission};
@@ -12,9 +13,9 @@ use crate::lifecycle::workflow::replacement;
 use crate::lifecycle::{
     active, backfill, gates, occurrences, revision, revision_history, run_summary, start, suspension,
 };
-use crate::query::job_set::continuing;
-use crate::query::work::has_same_times;
-use crate::query::work_changes::keeps_started_runs;
+use crate::rules::job_set::continuing;
+use crate::rules::work::has_same_times;
+use crate::rules::work_changes::keeps_started_runs;
 use crate::schema::command::{RequestKey, Submit};
 use crate::schema::effect::Effect;
 use crate::schema::job_set::SetMemberRow;
@@ -160,7 +161,7 @@ fn accept(
 ) -> Result<SubmitReply, BaseError> {
     let inherits =
         spec.is_periodic() && Rule::SubmitsInheritSuccessfulTimes.applies_at(change.feature_level());
-    let previous = if inherits { change.task_key(&spec.node_group, &spec.task_id)? } else { None };
+    let previous = if inherits { change.find_job(&spec.node_group, &spec.task_id)? } else { None };
     let id = if let Some(member) = suspended_predecessor(change, spec)? {
         create_suspended(
             change,
@@ -199,7 +200,7 @@ fn suspended_predecessor(
     let (group, task) = (&spec.node_group, &spec.task_id);
     let Some(member) = change.set_member(group, task)? else { return Ok(None) };
     let is_suspended =
-        member.extension.returns_suspended(change.now()) && change.task_key(group, task)? == Some(member.job);
+        member.extension.returns_suspended(change.now()) && change.find_job(group, task)? == Some(member.job);
     Ok(is_suspended.then_some(member))
 }
 
@@ -312,7 +313,7 @@ fn only_tunes_schedule(change: &Change<'_>, id: JobId, new: &JobSpec) -> Result<
 }
 
 fn is_held_by_debounced_job(change: &Change<'_>, spec: &JobSpec) -> Result<bool, BaseError> {
-    let Some(id) = change.task_key(&spec.node_group, &spec.task_id)? else { return Ok(false) };
+    let Some(id) = change.find_job(&spec.node_group, &spec.task_id)? else { return Ok(false) };
     Ok(change.job(id)?.is_some_and(|job| job.spec.extension.debounce.is_some()))
 }
 

@@ -7,6 +7,7 @@ mod cleanup;
 
 use raftsman_domain::ExecutionId;
 
+use crate::ReadRows;
 use crate::apply::common::idempotency;
 use crate::lifecycle::end::{self, Initiator, RunEnd};
 use crate::lifecycle::workflow::control;

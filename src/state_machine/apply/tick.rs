@@ -6,6 +6,7 @@
 use raftsman_domain::RunId;
 
 use super::{pause_cluster, resume, resume_queue};
+use crate::ReadRows;
 use crate::index::active::Waiter;
 use crate::index::pauses::Paused;
 use crate::lifecycle::checkpoints::{deadlines, review};

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{Identity, Labels, NodeGroup, SessionId, TrackerTraits};
 
+use crate::ReadRows;
 use crate::lifecycle::node_history;
 use crate::lifecycle::{requeue, routing};
 use crate::schema::command::{OfflineReason, ReclaimReason, TrackerOnline};

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raftsman_domain::{JobId, JobSpec, RunId, RunOverrides};
 
+use crate::ReadRows;
 use crate::apply::common::{idempotency, job_lookup, planned_run};
 use crate::lifecycle::checkpoints::waits;
 use crate::lifecycle::start::resubmission;

@@ -1,6 +1,7 @@
 //! Lets a drained TaskTracker receive runs again. A TaskTracker that was asked to exit still exits, because
 //! its shutdown may have begun.
 
+use crate::ReadRows;
 use crate::schema::command::Undrain;
 use crate::schema::effect::Effect;
 use crate::schema::reply::{Rejection, Reply};

@@ -16,6 +16,7 @@ use raftsman_domain::{
     JobId, JobPatch, JobSpec, JobType, Millis, PatchError, RepeatSchedule, RunId, Schedule, TaskId, Timestamp,
 };
 
+use crate::ReadRows;
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::active::{self, is_active};
 use crate::lifecycle::start::{first_time, position, resubmission};
@@ -23,7 +24,7 @@ use crate::lifecycle::workflow::correction;
 use crate::lifecycle::{
     backfill, end, fixed_delay, gates, occurrences, revision, revision_history, start, suspension,
 };
-use crate::query::work::has_same_times;
+use crate::rules::work::has_same_times;
 use crate::schema::command::Update;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;
@@ -247,7 +248,7 @@ pub(super) fn move_task_key(
     }
     // A cancelled job may have yielded the key.
     if !Rule::SubmitsFollowCancelledJobs.applies_at(change.feature_level())
-        || change.task_key(&old.node_group, &old.task_id)? == Some(id)
+        || change.find_job(&old.node_group, &old.task_id)? == Some(id)
     {
         change.delete(Key::TaskKey(old.node_group.clone(), TaskId::clone(&old.task_id)))?;
     }

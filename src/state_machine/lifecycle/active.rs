@@ -3,6 +3,7 @@
 
 use raftsman_domain::{JobId, JobType, NodeGroup, RunId, TaskId};
 
+use crate::ReadRows;
 use crate::schema::row::JobHead;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -37,6 +38,6 @@ pub(crate) fn task_key_holder(
     group: &NodeGroup,
     task: &TaskId,
 ) -> Result<Option<JobId>, BaseError> {
-    let Some(id) = change.task_key(group, task)? else { return Ok(None) };
+    let Some(id) = change.find_job(group, task)? else { return Ok(None) };
     Ok(is_active(change, id)?.then_some(id))
 }

@@ -6,6 +6,7 @@
 
 use raftsman_domain::{AlarmRule, AlarmSubject};
 
+use crate::ReadRows;
 use crate::schema::alarm::{AlarmRow, SilenceRow};
 use crate::schema::alarm_delivery::{AlarmOccasion, DeliveryState};
 use crate::schema::key::Key;
@@ -37,7 +38,7 @@ pub(crate) fn recover(
     let group = row.dead_run_subject(rule);
     let own_group = row.group_subject(subject).filter(|_| change.feature_level() >= HEALTH);
     let has_incidents = Rule::AlarmsFormIncidents.applies_at(change.feature_level());
-    let covers_all = |all: Box<Hold>| all.since <= row.raised && all.until().is_none_or(|until| until > now);
+    let covers_all = |all: Hold| all.since <= row.raised && all.until().is_none_or(|until| until > now);
     let silenced = change.cluster_pause(ClusterPause::Alarms)?.is_some_and(covers_all)
         || is_silenced(rule, subject)?
         || row

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use raftsman_domain::{NodeGroup, RunId, Timestamp};
 
 use super::history_size;
+use crate::ReadRows;
 use crate::schema::key::Key;
 use crate::schema::row::{HistoryRow, Row};
 use crate::tables::base_store::BaseError;

@@ -14,6 +14,7 @@ use super::{
     dead_queue, failure_handlers, feedback, gates, history_size, job_alarms, manual_retry, revision, start,
     workflow,
 };
+use crate::ReadRows;
 use crate::lifecycle::workflow::failed_children;
 use crate::schema::effect::Effect;
 use crate::schema::extension::{ActiveRunExtension, HistoryExtension};

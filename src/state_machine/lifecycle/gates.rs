@@ -11,8 +11,9 @@ use raftsman_domain::{
 };
 
 use super::suspension;
+use crate::ReadRows;
 use crate::index::gates::GateTimer;
-use crate::query::references::{self, Declaration};
+use crate::rules::references::{self, Declaration};
 use crate::schema::gate::{GateKeyRow, GateRow, RunGate, TokenBucket};
 use crate::schema::key::Key;
 use crate::schema::level::COMPOSITION;
@@ -35,7 +36,7 @@ pub(crate) fn of_spec(spec: &JobSpec) -> Option<Arc<RunGate>> {
 /// Checks that a job can use the gates and the calendar that it names.
 pub(crate) fn check(change: &mut Change<'_>, spec: &JobSpec) -> Result<Result<(), Rejection>, BaseError> {
     let gates = change.meta_extension().gates;
-    let checked = references::check(spec, &[], &|key| change.get(key))?;
+    let checked = references::check(spec, &[], change)?;
     let references = match checked.and_then(|references| references.within_limit(gates)) {
         Ok(references) => references,
         Err(rejection) => return Ok(Err(rejection)),
@@ -67,7 +68,7 @@ pub(crate) fn declare<'a>(
     change: &mut Change<'_>,
     spec: &'a JobSpec,
 ) -> Result<Vec<Declaration<'a>>, BaseError> {
-    let pending = references::pending_declarations(spec, &|key| change.get(key))?;
+    let pending = references::pending_declarations(spec, change)?;
     let pending = keeping_halt(change, pending);
     for Declaration { group, name, limits, current } in &pending {
         let row = GateRow { declared: true, ..next_revision(current.as_deref(), *limits) };

@@ -22,7 +22,8 @@ use raftsman_domain::{
 
 pub(crate) use self::intent::Intent;
 use super::run_summary::{self, RunResult};
-use crate::query::failures;
+use crate::ReadRows;
+use crate::rules::failures;
 use crate::schema::alarm::{AlarmReading, AlarmRow};
 use crate::schema::job_alarm::AlarmJob;
 use crate::schema::level::{HEALTH, Rule};
@@ -126,7 +127,7 @@ fn trigger_succeeded(change: &mut Change<'_>, (id, spec): (JobId, &JobSpec)) -> 
     if summary.last_failure.is_none() {
         return Ok(());
     }
-    if failures::current_failure(&|key| change.get(key), (id, spec), &summary)?.is_some() {
+    if failures::current_failure(change, (id, spec), &summary)?.is_some() {
         return further_causes::end_closed(change, (id, spec), LATER_SUCCESS);
     }
     // The further alarms end with the job's own at the latest, so this spares most successes their scan.
@@ -176,7 +177,7 @@ pub(crate) fn on_failure_closed(
     let Some(old) = change.run_summary(id)? else { return Ok(()) };
     // A failure that retention has removed was not closed, so its job is still failing.
     let last = old.failing_run(id).map(|run| change.history_row(run)).transpose()?.flatten();
-    if last.is_none() && change.rows_before().current_failure((id, spec), &old)?.is_none() {
+    if last.is_none() && failures::current_failure(change.rows_before(), (id, spec), &old)?.is_none() {
         return Ok(());
     }
     settle(change, (id, spec), &old)
@@ -195,14 +196,14 @@ fn settle(
     (id, spec): (JobId, &JobSpec),
     old: &RunSummaryRow,
 ) -> Result<(), BaseError> {
-    if failures::current_failure(&|key| change.get(key), (id, spec), old)?.is_some() {
+    if failures::current_failure(change, (id, spec), old)?.is_some() {
         return Ok(());
     }
     let mut summary = RunSummaryRow { failures_in_a_row: 0, ..old.clone() };
     summary.extension.failed_triggers.clear();
     change.put_run_summary(id, summary)?;
     let why = match old.failing_run(id).map(|run| change.history_row(run)).transpose()?.flatten() {
-        Some(last) if failures::is_repaired(&|key| change.get(key), id, &last)? => {
+        Some(last) if failures::is_repaired(change, id, &last)? => {
             "a backfill or another run has done the work"
         }
         Some(_) | None => "its failures were dismissed",

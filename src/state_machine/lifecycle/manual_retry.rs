@@ -9,6 +9,7 @@ use std::sync::Arc;
 use raftsman_domain::{JobId, RunId, Timestamp};
 
 use super::{dead_queue, failure_handlers, gates, manual_run, start};
+use crate::ReadRows;
 use crate::schema::effect::Effect;
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::key::Key;

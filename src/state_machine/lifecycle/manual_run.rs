@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, RunId, RunOverrides};
 
+use crate::ReadRows;
 use crate::lifecycle::{active, backfill, gates, routing, start};
 use crate::schema::effect::Effect;
 use crate::schema::extension::ActiveRunExtension;

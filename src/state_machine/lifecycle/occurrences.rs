@@ -14,7 +14,8 @@ use raftsman_domain::extension::Sparse;
 use raftsman_domain::{JobId, JobSpec, JobType, Millis, MisfirePolicy, RunId, Timestamp};
 
 use super::{end, fixed_delay, start};
-use crate::query::work::counting::Counting;
+use crate::ReadRows;
+use crate::rules::work::counting::Counting;
 use crate::schema::command::SkippedRange;
 use crate::schema::effect::Effect;
 use crate::schema::level::{COMPOSITION, Rule};

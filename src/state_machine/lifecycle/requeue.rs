@@ -3,6 +3,7 @@
 
 use raftsman_domain::{RunId, SessionId, Timestamp};
 
+use crate::ReadRows;
 use crate::lifecycle::checkpoints::{at_most_once, parking};
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::gates::breakers;

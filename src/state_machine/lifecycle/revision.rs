@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, RunId};
 
+use crate::ReadRows;
 use crate::schema::key::Key;
 use crate::schema::level::COMPOSITION;
 use crate::schema::row::{ActiveRun, JobRow, OldSpecRow};

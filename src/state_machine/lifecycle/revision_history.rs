@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSet, JobSpec};
 
-use crate::query::job_set::without_secret_values;
+use crate::rules::job_set::without_secret_values;
 use crate::schema::key::Key;
 use crate::schema::level::JOB_SETS;
 use crate::schema::revision::{REVISIONS_MAX, RevisionRow};

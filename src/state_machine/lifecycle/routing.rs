@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use raftsman_domain::{Identity, JobSpec, Labels, NodeGroup, RunId, When};
 
+use crate::ReadRows;
 use crate::index::pins::PIN_GRACE;
 use crate::index::trackers::Audience;
 use crate::lifecycle::end::{self, RunEnd};

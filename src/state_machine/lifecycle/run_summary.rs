@@ -1,9 +1,10 @@
 //! Classifies the result of a finished run, and records it in the summary of its periodic job.
 
-use raftsman_domain::presentation::without_sequences;
+use raftsman_domain::control_sequences::without_sequences;
 use raftsman_domain::{JobId, JobSpec, Millis, RunId, Timestamp};
 
-use crate::query::work::changed_work;
+use crate::ReadRows;
+use crate::rules::work::changed_work;
 use crate::schema::level::Rule;
 use crate::schema::row::{FinalState, HistoryRow, StopReason};
 use crate::schema::run_summary::{ERROR_EXCERPT_BYTES_MAX, RECENT_RUNS_MAX, RecentRun, RunSummaryRow};

@@ -3,6 +3,7 @@
 
 use raftsman_domain::{JobId, RunId, Timestamp};
 
+use crate::ReadRows;
 use crate::lifecycle::checkpoints::deadlines;
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::start::{overlap, resubmission};

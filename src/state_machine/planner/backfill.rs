@@ -3,7 +3,7 @@
 use raftsman_domain::{Timestamp, Warning, WarningCode};
 
 use super::{Plan, PlanEffect, Work, some_of};
-use crate::query::backfills::CoveredTimes;
+use crate::rules::backfills::CoveredTimes;
 use crate::schema::row::JobRow;
 
 /// A periodic job, with what has been done about its times.

@@ -6,12 +6,13 @@ use super::manual_run::{add_new_work, add_run};
 use super::naming::Naming;
 use super::steps::{CHILDREN_MAX, add_edited_steps};
 use super::{Plan, PlanEffect, Work, some_of};
+use crate::ReadRows;
 use crate::lifecycle::revision::rotated_secrets::only_secret_values_differ;
 use crate::lifecycle::revision::{self, applied_work};
 use crate::lifecycle::workflow::replacement;
-use crate::query::job_set::{continuing, work_hash};
-use crate::query::resolution::Purpose;
-use crate::query::work::{changed_work, has_same_input, is_same_work};
+use crate::rules::job_set::{continuing, work_hash};
+use crate::rules::run_target::Purpose;
+use crate::rules::work::{changed_work, has_same_input, is_same_work};
 use crate::schema::level::Rule;
 use crate::schema::row::{ActiveState, FinalState, JobRow, Recurrence};
 use crate::tables::base_store::BaseError;
@@ -23,7 +24,7 @@ pub(super) fn changed(change: &mut Change<'_>, id: JobId) -> Result<Plan, BaseEr
     let gate = job.spec.extension.gate.as_ref().map(|gate| change.gate(&job.spec.node_group, &gate.name));
     let warnings = job.spec.warnings(gate.transpose()?.flatten().map(|gate| gate.limits));
     let mut plan = Plan { items: Vec::new(), warnings };
-    match change.rows_before().job_row(id)? {
+    match change.rows_before().job(id)? {
         Some(old) if old.revision == job.revision => return Ok(plan),
         Some(old) => revised(change, &mut plan, id, (&old.spec, &job))?,
         None => created(change, &mut plan, id, &job.spec)?,
@@ -39,7 +40,7 @@ fn created(change: &mut Change<'_>, plan: &mut Plan, id: JobId, spec: &JobSpec) 
     let (rows, mut original, mut earlier) = (change.rows_before(), None, None);
     // The caller's scope was checked only for the new job, so a predecessor of another kind stays hidden.
     if let Some(previous) = rows.find_job(&spec.node_group, &spec.task_id)?
-        && let Some(old) = rows.job_row(previous)?.filter(|old| old.spec.kind == spec.kind)
+        && let Some(old) = rows.job(previous)?.filter(|old| old.spec.kind == spec.kind)
     {
         let is_applied = change.set_member(&spec.node_group, &spec.task_id)?.is_some_and(|row| row.job == id);
         if is_applied {
@@ -71,7 +72,7 @@ fn created(change: &mut Change<'_>, plan: &mut Plan, id: JobId, spec: &JobSpec) 
         && let Some(member) =
             rows.set_member(&spec.node_group, &spec.task_id)?.filter(|row| row.set.is_some())
         && change.set_member(&spec.node_group, &spec.task_id)?.is_some_and(|row| row.job == id)
-        && rows.job_row(member.job)?.is_none()
+        && rows.job(member.job)?.is_none()
         && plan.doubt_from(0)
     {
         let message = "the job's earlier run is no longer retained, so all steps run, including any that succeeded in it";
@@ -91,7 +92,7 @@ fn naming<'a>(level: u32, old: &'a JobSpec, new: &JobSpec) -> Naming<'a> {
 }
 
 fn is_dead_workflow(rows: &Rows<'_>, id: JobId, job: &JobRow) -> Result<bool, BaseError> {
-    let last = rows.finished_run(RunId { job: id, number: job.next_number.saturating_sub(1) })?;
+    let last = rows.history_row(RunId { job: id, number: job.next_number.saturating_sub(1) })?;
     Ok(!job.spec.is_periodic()
         && job.spec.is_workflow()
         && last.is_some_and(|run| run.final_state == FinalState::Dead))

@@ -5,19 +5,20 @@ use raftsman_domain::{JobSpec, RunId, Timestamp, Warning, WarningCode};
 use super::naming::{NamedSteps, Naming};
 use super::steps::{Earlier, StepPlanner};
 use super::{Plan, PlanEffect, Work, some_of};
+use crate::ReadRows;
 use crate::lifecycle::checkpoints::{changed_input, store};
 use crate::lifecycle::revision;
 use crate::lifecycle::workflow::graph_edits::cleanup::Preceding;
 use crate::lifecycle::workflow::{self, reapproval};
-use crate::query::resolution::Purpose;
-use crate::query::same_work::{SameWork, substitute};
-use crate::query::work::has_same_input;
+use crate::rules::run_target::Purpose;
+use crate::rules::work::has_same_input;
 use crate::schema::command::RetryTarget;
 use crate::schema::row::{ActiveRun, FinalState, HistoryRow, Row, SKIPPED_BY_RESTORE};
 use crate::schema::workflow::{RetryScope, StepChoices};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 use crate::tables::transaction::Change;
+use crate::views::same_work::{SameWork, substitute};
 
 /// Without `choices`, the retry starts from the beginning.
 pub(super) fn retry(
@@ -33,7 +34,7 @@ pub(super) fn retry(
     };
     let names_success = match target {
         RetryTarget::Run(run) => {
-            rows.finished_run(*run)?.is_some_and(|row| row.final_state == FinalState::Succeeded)
+            rows.history_row(*run)?.is_some_and(|row| row.final_state == FinalState::Succeeded)
         }
         RetryTarget::Unresolved(_) | RetryTarget::LastDead(_) => false,
     };
@@ -62,11 +63,11 @@ pub(super) fn trigger(change: &mut Change<'_>, run: RunId) -> Result<Plan, BaseE
     let (rows, mut plan) = (change.rows_before(), Plan::default());
     let mut original = None;
     // A periodic job gets an additional time, and new input after a success is new work.
-    if let (Some(job), Some(live)) = (rows.job_row(run.job)?, change.active_run(run)?)
+    if let (Some(job), Some(live)) = (rows.job(run.job)?, change.active_run(run)?)
         && !job.spec.is_periodic()
         && rows.active_run(run)?.is_none()
         && let Some(last) = rows.resolve_run(run.job, Purpose::Inspect)?
-        && let Some(row) = rows.finished_run(last)?
+        && let Some(row) = rows.history_row(last)?
         && (row.final_state != FinalState::Succeeded
             || has_same_input(
                 change.feature_level(),
@@ -93,11 +94,11 @@ fn warn_of_open_run(
     live: &ActiveRun,
 ) -> Result<(), BaseError> {
     let rows = change.rows_before();
-    let (Some(summary), Some(job)) = (rows.run_summary(run.job)?, rows.job_row(run.job)?) else {
+    let (Some(summary), Some(job)) = (rows.run_summary(run.job)?, rows.job(run.job)?) else {
         return Ok(());
     };
     for earlier in summary.recent.iter().map(|recent| RunId { number: recent.number, ..run }) {
-        let row = rows.finished_run(earlier)?;
+        let row = rows.history_row(earlier)?;
         let Some(row) = row.filter(|row| row.extension.overrides == live.extension.overrides) else {
             continue;
         };
@@ -154,7 +155,8 @@ pub(super) fn add_run(
             format!("a restore skipped run {owner}, which may have executed after the backup"),
         );
     }
-    let returned = row.extension.workflow.filter(|_| resumed.is_some()).map(|id| change.definition(id));
+    let returned =
+        row.extension.workflow.filter(|_| resumed.is_some()).map(|id| change.required_definition(id));
     let Some(definition) = spec.definition().or(returned.transpose()?) else {
         let mut repeat = add_checkpoints(change, plan, (owner, &row), &live, &work)?;
         let has_returned_steps = row.extension.workflow.is_some();
@@ -328,8 +330,8 @@ fn other_runs(
 
 /// Completes the plan of a run that does the work of `original`.
 fn warn_of_substitute(rows: &Rows<'_>, plan: &mut Plan, original: RunId) -> Result<(), BaseError> {
-    let row = rows.finished_run(original)?.filter(|row| row.final_state != FinalState::Succeeded);
-    let Some((row, job)) = row.zip(rows.job_row(original.job)?) else { return Ok(()) };
+    let row = rows.history_row(original)?.filter(|row| row.final_state != FinalState::Succeeded);
+    let Some((row, job)) = row.zip(rows.job(original.job)?) else { return Ok(()) };
     if let Some(warning) = substitute(rows, (original, &row), &job)? {
         plan.warnings.push(warning);
         plan.doubt_from(0);

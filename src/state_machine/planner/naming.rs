@@ -2,8 +2,8 @@
 
 use raftsman_domain::{Step, StepName, When, Workflow};
 
-use crate::query::work::is_same_step;
-use crate::query::work::step_edits::{may_have_same_work, step_of};
+use crate::rules::work::is_same_step;
+use crate::rules::work::step_edits::{may_have_same_work, step_of};
 
 /// The work that a request names.
 #[derive(Clone, Copy, Debug)]

@@ -3,10 +3,11 @@
 use raftsman_domain::{Children, JobSpec, RunId, Step, When, Workflow};
 
 use super::{Plan, PlanEffect, Work};
+use crate::ReadRows;
 use crate::lifecycle::workflow::graph_edits::cleanup::Preceding;
 use crate::lifecycle::workflow::retry::gaps::Gaps;
 use crate::lifecycle::workflow::{enabled_steps, retry};
-use crate::query::work::step_edits::step_of;
+use crate::rules::work::step_edits::step_of;
 use crate::schema::workflow::{RetryScope, StepChoices, StepRow, StepState, WorkflowId};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -203,7 +204,7 @@ pub(super) fn add_edited_steps(
     new: &Workflow,
 ) -> Result<(), BaseError> {
     let (old, progress, has_failure) =
-        (change.definition(id)?, change.workflow(id)?, has_failure(change, run)?);
+        (change.required_definition(id)?, change.required_workflow(id)?, has_failure(change, run)?);
     for step in &new.steps {
         let is_open =
             has_failure && progress.step(&step.name).is_some_and(|row| row.state != StepState::Succeeded);
@@ -227,7 +228,8 @@ fn add_gained(plan: &mut Plan, path: String, old: Option<&Step>, new: &Step) {
 /// Whether a child has failed in a running workflow, or in one of its running groups.
 fn has_failure(change: &Change<'_>, run: RunId) -> Result<bool, BaseError> {
     let Some(id) = change.active_run(run)?.and_then(|live| live.extension.workflow) else { return Ok(false) };
-    let mut found = change.workflow(id)?.steps.iter().any(|row| row.failed > 0 || row.state.is_failure());
+    let mut found =
+        change.required_workflow(id)?.steps.iter().any(|row| row.failed > 0 || row.state.is_failure());
     for child in
         change.indexes().workflows().children_after(run, RunId::default()).take(CHILDREN_MAX as usize)
     {

@@ -4,14 +4,15 @@
 use raftsman_domain::{JobId, Position, RunId, Timestamp};
 
 use super::{MissedPolicy, skip_missed_occurrences};
+use crate::ReadRows;
 use crate::lifecycle::checkpoints::review::{stop_workflow, suspend_job};
 use crate::lifecycle::suspension;
-use crate::query::overdue::SnapshotState;
 use crate::schema::key::Key;
 use crate::schema::limits::DUE_PER_ENTRY_MAX;
 use crate::schema::row::ActiveRun;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
+use crate::views::overdue::SnapshotState;
 
 /// Handles a batch of active runs that starts at `from`. Returns the start of the next batch.
 pub(super) fn next_runs(
@@ -67,7 +68,7 @@ fn leads_to_protected_work(change: &Change<'_>, run: RunId) -> Result<bool, Base
     while let Some(run) = next
         && let Some(active) = change.active_run(run)?
     {
-        let started = active.extension.workflow.map(|id| change.definition(id)).transpose()?;
+        let started = active.extension.workflow.map(|id| change.required_definition(id)).transpose()?;
         if change.job(run.job)?.is_some_and(|job| job.spec.has_at_most_once_work())
             || change.spec_of(run.job, active.revision)?.has_at_most_once_work()
             || started.is_some_and(|steps| steps.all_steps().iter().any(|step| step.at_most_once))

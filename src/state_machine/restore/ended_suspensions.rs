@@ -4,6 +4,7 @@
 use raftsman_domain::JobId;
 
 use super::MissedPolicy;
+use crate::ReadRows;
 use crate::apply::resume;
 use crate::lifecycle::checkpoints::review::HELD_BY_RESTORE;
 use crate::lifecycle::suspension;

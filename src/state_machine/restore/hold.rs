@@ -3,12 +3,12 @@
 use raftsman_domain::{JobId, Position, RunId};
 
 use crate::lifecycle::checkpoints::review::hold;
-use crate::query::overdue::SnapshotState;
 use crate::schema::key::Key;
 use crate::schema::limits::DUE_PER_ENTRY_MAX;
 use crate::schema::row::Row;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
+use crate::views::overdue::SnapshotState;
 
 /// Holds the overdue runs among a batch of active runs that starts at `from`. Returns the start of the next batch.
 pub(super) fn next_batch(change: &mut Change<'_>, from: RunId) -> Result<Option<RunId>, BaseError> {

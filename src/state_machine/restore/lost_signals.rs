@@ -5,6 +5,7 @@
 
 use raftsman_domain::{JobId, Position, RunId, Timestamp};
 
+use crate::ReadRows;
 use crate::lifecycle::workflow::control;
 use crate::schema::key::Key;
 use crate::schema::limits::DUE_PER_ENTRY_MAX;

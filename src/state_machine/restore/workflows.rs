@@ -5,9 +5,10 @@ use std::iter;
 
 use raftsman_domain::{RunId, Timestamp};
 
-use crate::query::overdue::SnapshotState;
+use crate::ReadRows;
 use crate::tables::base_store::BaseError;
 use crate::tables::state::Tables;
+use crate::views::overdue::SnapshotState;
 
 /// Returns the workflows that are ready to start, and all parents in the trees that do not survive.
 pub(super) fn to_stop(tables: &Tables, now: Timestamp) -> Result<Vec<RunId>, BaseError> {
@@ -42,7 +43,7 @@ fn awaiting_other_runs(tables: &Tables) -> Result<BTreeSet<RunId>, BaseError> {
 }
 
 fn is_suspended(tables: &Tables, root: RunId) -> Result<bool, BaseError> {
-    let (Some(active), Some(job)) = (tables.active_run(root)?, tables.job_row(root.job)?) else {
+    let (Some(active), Some(job)) = (tables.active_run(root)?, tables.job(root.job)?) else {
         return Ok(false);
     };
     Ok(job.suspended.is_some() && !active.despite_suspend && active.stop.is_none())

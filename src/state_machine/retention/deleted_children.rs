@@ -6,6 +6,7 @@ use std::sync::Arc;
 use raftsman_domain::{JobId, Position, RequestId, RunId};
 
 use super::remove_job_details;
+use crate::ReadRows;
 use crate::schema::command::Fingerprint;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;

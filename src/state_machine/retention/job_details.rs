@@ -5,6 +5,7 @@
 
 use raftsman_domain::JobId;
 
+use crate::ReadRows;
 use crate::schema::key::Key;
 use crate::schema::level::JOB_SETS;
 use crate::schema::row::JobRow;

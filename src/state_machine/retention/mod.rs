@@ -4,7 +4,6 @@ mod deleted_children;
 pub(crate) mod expire;
 mod job_details;
 mod oldest_runs;
-mod preview;
 pub(crate) mod purge_search;
 
 pub(crate) use deleted_children::is_deleted_child;

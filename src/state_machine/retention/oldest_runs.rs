@@ -25,7 +25,7 @@ impl Tables {
         self.bytes_over(&self.meta.limits)
     }
 
-    pub(super) fn bytes_over(&self, limits: &Limits) -> u64 {
+    pub(crate) fn bytes_over(&self, limits: &Limits) -> u64 {
         match limits.extension.finished_bytes_max {
             0 => 0,
             bytes_max => self.history_bytes().saturating_sub(bytes_max),

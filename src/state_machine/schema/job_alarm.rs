@@ -27,7 +27,7 @@ pub struct AlarmJob {
 /// One cause of the failures that an alarm reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AlarmCause {
-    /// See [`cause_key`](crate::query::failures::cause_key).
+    /// See [`cause_key`](crate::rules::failures::cause_key).
     pub key: u64,
     /// The last run that failed with this cause.
     pub run: RunId,

@@ -8,6 +8,7 @@ use raftsman_domain::{JobId, Position, RunId, Timestamp};
 use super::base_store::BaseError;
 use super::state::Tables;
 use super::transaction::Change;
+use crate::ReadRows;
 use crate::schema::key::Key;
 use crate::schema::row::{JobLogKind, JobLogRow, LogAgeRow, Row};
 
@@ -71,7 +72,7 @@ pub(crate) fn rewrite(
     position: Position,
     row: &JobLogRow,
 ) -> Result<bool, BaseError> {
-    let Some(old) = change.job_log(run, position)? else { return Ok(false) };
+    let Some(old) = change.job_log_row(run, position)? else { return Ok(false) };
     *change.job_log_bytes() += line_bytes(row);
     *change.job_log_bytes() -= line_bytes(&old);
     change.put_untyped(Key::JobLog(run, position), Row::JobLog(Box::new(row.clone())))?;

@@ -18,6 +18,7 @@ use super::secondary_index::IndexSegment;
 use super::state::decode;
 use super::task_key_bounds::TaskKeyBounds;
 use super::write_buffer::WriteBuffer;
+use crate::ReadRows;
 use crate::index::active_ranges::RunRange;
 use crate::schema::command::JobIdRange;
 use crate::schema::key::Key;
@@ -38,6 +39,15 @@ pub struct Rows<'a> {
     pub(crate) index_segments: Option<Arc<IndexSegment>>,
     /// Ranges that contain every active run. Only a snapshot has narrow ones.
     pub(crate) active_ranges: Vec<RunRange>,
+}
+
+impl ReadRows for Rows<'_> {
+    fn get(&self, key: &Key) -> Result<Option<Row>, BaseError> {
+        match self.in_buffers(key) {
+            Some(row) => Ok(row.cloned()),
+            None => self.on_disk(key),
+        }
+    }
 }
 
 impl Rows<'static> {
@@ -82,13 +92,6 @@ impl Rows<'_> {
 
     pub fn meta(&self) -> &MetaRow {
         &self.meta
-    }
-
-    pub fn get(&self, key: &Key) -> Result<Option<Row>, BaseError> {
-        match self.in_buffers(key) {
-            Some(row) => Ok(row.cloned()),
-            None => self.on_disk(key),
-        }
     }
 
     /// Returns `None` if no write buffer has an entry for the key, and `Some(None)` if the row is deleted.

@@ -18,6 +18,7 @@ use super::schedule_signs::ScheduleSigns;
 use super::secondary_index::SecondaryIndex;
 use super::write_buffer::WriteBuffer;
 use super::write_set::Write;
+use crate::ReadRows;
 use crate::index::active::Indexes;
 use crate::index::retained_runs::RetainedRuns;
 use crate::schema::codec::{self, CodecError};
@@ -174,6 +175,13 @@ impl Tables {
                 .groups_to_purge(Timestamp::ZERO, below, self.indexes.dead_runs())
                 .is_empty(),
         }
+    }
+
+    /// Moves on to the log entry at `index`.
+    pub(crate) fn advance_to(&mut self, index: u64) {
+        let applied = self.meta.applied;
+        assert!(index > applied, "entry {index} must come after the last applied entry {applied}");
+        self.rows.meta.applied = index;
     }
 
     /// Commits one write of a command and updates the indexes.

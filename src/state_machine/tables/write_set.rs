@@ -116,6 +116,11 @@ impl WriteSet {
         groups
     }
 
+    /// Iterates over the writes, in the order of their first write.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Key, &Write)> {
+        self.rows.iter()
+    }
+
     /// Removes and returns all writes, in the order of their first write.
     pub(crate) fn drain(&mut self) -> impl Iterator<Item = (Key, Write)> {
         self.sorted.get_mut().clear();

@@ -5,7 +5,7 @@ use raftsman_domain::{AlarmRule, AlarmSubject};
 use crate::fixture::Fixture;
 use crate::schema::level;
 use crate::schema::limits::{ALARM_SUBJECTS_MAX, DUE_PER_ENTRY_MAX, EXPIRE_MAX, EXPIRE_RANGE_RUNS_MAX};
-use crate::{Effect, Key};
+use crate::{Effect, Key, ReadRows};
 
 impl Fixture {
     /// Applies one script line. Returns the number of rows that it wrote, excluding the meta row.

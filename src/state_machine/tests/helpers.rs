@@ -16,7 +16,7 @@ use crate::schema::command::{
 use crate::schema::level::{FIRST, NEWEST};
 use crate::schema::reply::{Push, SubmitReply, UpdateReply};
 use crate::schema::row::{ActiveRun, FinalState, HistoryRow, Row};
-use crate::{Command, Envelope, Key, LogEntry, Reply};
+use crate::{Command, Envelope, Key, LogEntry, ReadRows, Reply};
 
 const SLOTS: u32 = 64;
 

@@ -16,7 +16,7 @@ use crate::schema::limits::{ALARM_QUEUE_MAX, ALARM_QUEUE_MERGE_FROM, ALARM_QUEUE
 use crate::schema::row::{FinalState, Row};
 use crate::schema::run_summary::RunSummaryRow;
 use crate::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
-use crate::{Command, Envelope, Key, LogEntry};
+use crate::{Command, Envelope, Key, LogEntry, ReadRows};
 
 /// Returns a fixture with one TaskTracker in the node group `trade`. The first job gets the id 2.0.
 fn at_level(level: u32) -> Fixture {

@@ -6,9 +6,9 @@ use std::fmt::Write as _;
 
 use raftsman_domain::JobId;
 
-use crate::JobState;
 use crate::fixture::Fixture;
 use crate::schema::reply::{CancelReply, OperationReply, Rejection, Reply, SubmitReply, UpdateReply};
+use crate::{JobState, ReadRows};
 
 /// The name of a state, and the script lines that put job `trade/t` into it. The job's id is 3.0 if the job
 /// exists.

@@ -12,7 +12,9 @@ use crate::schema::audit::{AuditEvent, Note, NoteKind};
 use crate::schema::codec;
 use crate::schema::level::NEWEST;
 use crate::schema::row::Row;
-use crate::{IdFloor, Inventory, InventoryBuilder, Key, LogEntry, MissedPolicy, Restore, StateMachine};
+use crate::{
+    IdFloor, Inventory, InventoryBuilder, Key, LogEntry, MissedPolicy, ReadRows, Restore, StateMachine,
+};
 
 /// The time between the last entry and the restore, in which many runs become due.
 const DOWNTIME: Millis = Millis::from_secs(7);

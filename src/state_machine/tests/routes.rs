@@ -20,7 +20,7 @@ use crate::schema::level::{PLANS, URL_JOBS, V0_1_3};
 use crate::schema::reply::{Push, SubmitReply};
 use crate::schema::row::{FinalState, HistoryRow, Row};
 use crate::tests::helpers::{group, operation};
-use crate::{Command, Indexes, Key, Reply};
+use crate::{Command, Indexes, Key, ReadRows, Reply};
 
 const MINUTE: Millis = Millis::from_secs(60);
 

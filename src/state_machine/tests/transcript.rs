@@ -6,7 +6,6 @@ use raftsman_domain::extension::Extension as _;
 use raftsman_domain::{Identity, JobId, Millis, NodeGroup, Position, RunId, Timestamp};
 
 use crate::index::active::Waiter;
-use crate::query::time_series::{SeriesQuery, SeriesReader, SeriesSubject};
 use crate::schema::audit::AuditRow;
 use crate::schema::reply::{
     CancelReply, CompleteReply, OperationReply, Push, Rejection, Reply, SubmitReply, UpdateReply,
@@ -16,7 +15,8 @@ use crate::schema::row::{
     HistoryRow, JobLogKind, LoggedOperation, NodeEvent, PeriodicRow, Recurrence, Requester, Row,
     TrackerState,
 };
-use crate::{Applied, Effect, JobListRequest, Key, Queue, QueueDepth, StateMachine, Tables};
+use crate::views::time_series::{SeriesQuery, SeriesReader, SeriesSubject};
+use crate::{Applied, Effect, JobListRequest, Key, Queue, QueueDepth, ReadRows, StateMachine, Tables};
 
 /// The maximum number of replies and effects that a transcript shows per entry.
 const SHOWN_MAX: usize = 24;

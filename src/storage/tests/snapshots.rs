@@ -10,7 +10,7 @@ use futures_util::FutureExt;
 use openraft::RaftSnapshotBuilder;
 use openraft::storage::RaftStateMachine;
 use raftsman_domain::Timestamp;
-use raftsman_state_machine::LogEntry;
+use raftsman_state_machine::{LogEntry, ReadRows};
 use raftsman_test_kit::wait;
 
 use super::super::log::FlushedIndex;

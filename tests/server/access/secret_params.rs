@@ -2,6 +2,7 @@
 
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::state_machine::ReadRows;
 use raftsman_test_kit::wait;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -109,7 +110,7 @@ async fn only_the_tasktracker_that_runs_a_job_receives_its_secrets() {
     }
     let row = cluster.nodes[0].with_state(|machine| {
         let id = id.parse().expect("the job id is valid");
-        format!("{:?}", machine.tables().job_row(id).expect("the disk works"))
+        format!("{:?}", machine.tables().job(id).expect("the disk works"))
     });
     assert!(row.contains("password") && !row.contains(SECRET), "{row}");
     cluster.stop().await;

@@ -8,7 +8,7 @@ use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::dispatch::cron_planner::{UnplannedJob, plan};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::calendar::{CalendarRow, SetCalendar};
-use raftsman_state_machine::{Rows, StateMachine};
+use raftsman_state_machine::{ReadRows, Rows, StateMachine};
 use tonic::Status;
 
 use crate::common::handler_support::read_rows;
@@ -31,7 +31,7 @@ pub(super) async fn affected_jobs(
         let new = Arc::new(CalendarRow::next(Some(&old), now, days));
         response.truncated = users.len() > JOBS_MAX;
         for id in users.into_iter().take(JOBS_MAX) {
-            let Some((job, mut row)) = rows.job_row(id)?.zip(rows.periodic_row(id)?) else { continue };
+            let Some((job, mut row)) = rows.job(id)?.zip(rows.periodic(id)?) else { continue };
             let named = pb::CalendarJob { job_id: id.to_string(), name: job_name(&job.spec).to_owned() };
             let (had_next, is_suspended) = (row.next_scheduled_time().is_some(), row.suspended);
             Arc::make_mut(&mut row).follow(&new);

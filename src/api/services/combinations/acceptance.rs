@@ -5,6 +5,7 @@
 use raftsman_domain::{RunId, Scope};
 use raftsman_jobtracker::health::{Action as Advised, Search};
 use raftsman_protocol::pb;
+use raftsman_state_machine::ReadRows;
 
 use super::Report;
 use super::cluster::HOUR;

@@ -9,7 +9,7 @@ use raftsman_jobtracker::health::{Action as Advised, Advice, Health, Search};
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::row::FinalState;
-use raftsman_state_machine::{BaseError, RunState, Tables};
+use raftsman_state_machine::{BaseError, ReadRows, RunState, Tables};
 
 use super::cluster::MINUTE;
 use super::definition::{CLEANUP, Definition, Edit};

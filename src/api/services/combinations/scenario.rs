@@ -1,6 +1,7 @@
 //! Plays the events of a history, and passes what happens to the three rules.
 
 use raftsman_protocol::pb;
+use raftsman_state_machine::ReadRows;
 use raftsman_state_machine::schema::level::CHECKPOINTS;
 use raftsman_state_machine::schema::row::FinalState;
 
@@ -263,7 +264,7 @@ impl Scenario {
     /// Resumes the suspended jobs, because a suspension only delays their work.
     pub(super) fn resume(&self) {
         for job in self.operator.all_jobs() {
-            if self.cluster.query(|tables| tables.job_row(job)).is_some_and(|row| row.suspended.is_some()) {
+            if self.cluster.query(|tables| tables.job(job)).is_some_and(|row| row.suspended.is_some()) {
                 block_on(bulk(pb::JobAct::Resume, &[job]).unwrap().send(&self.cluster, Mode::Real));
             }
         }

@@ -6,7 +6,7 @@ use raftsman_domain::{Action, Millis, Outcome, RunId, SessionId, Timestamp};
 use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, WriteCheckpoint};
 use raftsman_state_machine::schema::command::{Complete, Completion, Dispatch, TrackerOnline};
 use raftsman_state_machine::schema::reply::Push;
-use raftsman_state_machine::{Command, Reply};
+use raftsman_state_machine::{Command, ReadRows, Reply};
 
 use super::cluster::Cluster;
 use super::definition::{BACKOFF, Definition, FAN_OUT, NODE_GROUPS};

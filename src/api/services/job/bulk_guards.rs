@@ -4,10 +4,10 @@
 use raftsman_domain::{JobId, RunId};
 use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::pb;
-use raftsman_state_machine::query::failures::FailureState;
+use raftsman_state_machine::rules::failures::FailureState;
 use raftsman_state_machine::schema::command::{JobRef, RequestKey, RetryTarget};
 use raftsman_state_machine::schema::reply::Rejection;
-use raftsman_state_machine::{BaseError, Command, JobState, Reply, Rows, RunState, StateMachine};
+use raftsman_state_machine::{BaseError, Command, JobState, ReadRows, Reply, Rows, RunState, StateMachine};
 use tonic::Status;
 
 use super::operations;
@@ -79,7 +79,7 @@ pub(crate) async fn skip_approval(tracker: &dyn Backend, id: &str) -> Result<Ski
 }
 
 fn skip_if_awaiting_approval(rows: &Rows<'_>, job: JobId) -> Result<Skipped, BaseError> {
-    if rows.job_row(job)?.is_none_or(|row| row.suspended != Some(row.created)) {
+    if rows.job(job)?.is_none_or(|row| row.suspended != Some(row.created)) {
         return Ok(None);
     }
     let Some(active) = rows.active_run(RunId { job, number: 0 })? else { return Ok(None) };
@@ -91,15 +91,14 @@ fn skip_if_awaiting_approval(rows: &Rows<'_>, job: JobId) -> Result<Skipped, Bas
 /// Checks whether a job file has replaced the one-shot job, which closes its failure. A job that a program submits with the same
 /// task id may be other work, so it does not count.
 fn skip_if_corrected(rows: &Rows<'_>, job: JobId, run: Option<RunId>) -> Result<Skipped, BaseError> {
-    let Some(row) = rows.job_row(job)?.filter(|row| !row.spec.is_periodic()) else { return Ok(None) };
+    let Some(row) = rows.job(job)?.filter(|row| !row.spec.is_periodic()) else { return Ok(None) };
     let member = rows.set_member(&row.spec.node_group, &row.spec.task_id)?;
     if !member.is_some_and(|member| member.set.is_some() && member.job > job) {
         return Ok(None);
     }
     let run = if run.is_some() { run } else { rows.last_dead_run(job)? };
     let Some(run) = run else { return Ok(None) };
-    let is_failure =
-        rows.finished_run(run)?.is_some_and(|row| row.has_failed() && row.resolution().is_none());
+    let is_failure = rows.history_row(run)?.is_some_and(|row| row.has_failed() && row.resolution().is_none());
     Ok((is_failure && rows.failure_state(run)? != FailureState::Open).then_some(CORRECTED))
 }
 
@@ -130,7 +129,7 @@ async fn check(
     let scope = CallerContext::scope();
     let evaluate = |machine: &StateMachine| {
         let rows: &Rows<'_> = machine.tables();
-        let is_visible = rows.job_row(job)?.is_some_and(|row| scope.has_job(&row.spec));
+        let is_visible = rows.job(job)?.is_some_and(|row| scope.has_job(&row.spec));
         if is_visible && rows.first_reply(request)?.is_none() { guard(rows) } else { Ok(None) }
     };
     Ok(read(tracker, pb::Consistency::Linearizable.into(), evaluate).await?.0)

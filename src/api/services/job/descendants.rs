@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 
 use raftsman_domain::{JobSpec, RunId, StepName, Timestamp};
 use raftsman_protocol::pb;
-use raftsman_state_machine::query::steps::ChildView;
+use raftsman_state_machine::rules::steps::ChildView;
 use raftsman_state_machine::schema::workflow::WorkflowId;
-use raftsman_state_machine::{BaseError, Rows, RunState, RunView};
+use raftsman_state_machine::{BaseError, ReadRows, Rows, RunState, RunView};
 
 /// The maximum number of children that are examined. Every page of a log finds them again, so this bounds its cost.
 const DESCENDANTS_MAX: u32 = 10_000;
@@ -112,7 +112,7 @@ impl ChildPath {
             if parent.run == ancestor {
                 return Ok(Some(ChildPath(levels)));
             }
-            next = rows.job_row(parent.run.job)?.and_then(|row| row.spec.extension.parent.clone());
+            next = rows.job(parent.run.job)?.and_then(|row| row.spec.extension.parent.clone());
         }
         Ok(None)
     }

@@ -6,7 +6,7 @@ use raftsman_domain::{FieldError, Identity, JobId, Kind, NodeGroup, Owner, Tag, 
 use raftsman_jobtracker::health::wait_reasons::WaitExplainer;
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{parse_id, pb, read_timestamp};
-use raftsman_state_machine::query::failures::failure_group;
+use raftsman_state_machine::rules::failures::failure_group;
 use raftsman_state_machine::{
     GroupView, JobFilter, JobListRequest, ListCursor, ListEntry, Queue, RunState, RunView, StateMachine,
     TimeRange,

@@ -10,7 +10,7 @@ use raftsman_state_machine::schema::command::JobRef;
 use raftsman_state_machine::schema::row::AttemptEnd;
 use raftsman_state_machine::{
     BaseError, Cursor, FeedBatch, LineNumber, LineRef, LogCursor, LogEvent, LogFilter, LogLine, LogScope,
-    LogView, Order, Rows, StateMachine,
+    LogView, Order, ReadRows, Rows, StateMachine,
 };
 use tokio::sync::mpsc;
 use tonic::{Response, Status};
@@ -48,7 +48,7 @@ pub(crate) fn parse_target(target: Option<pb::get_logs_request::Target>) -> Resu
 fn is_known(rows: &Rows<'_>, target: LogScope) -> Result<bool, BaseError> {
     match target {
         LogScope::All => Ok(true),
-        LogScope::Job(job) => Ok(rows.job_row(job)?.is_some()),
+        LogScope::Job(job) => Ok(rows.job(job)?.is_some()),
         LogScope::Run(run) => Ok(rows.run(run)?.is_some()),
     }
 }
@@ -57,7 +57,7 @@ fn is_known(rows: &Rows<'_>, target: LogScope) -> Result<bool, BaseError> {
 fn is_in_scope(rows: &Rows<'_>, target: LogScope, scope: &Scope) -> Result<bool, BaseError> {
     match target {
         LogScope::Job(job) | LogScope::Run(RunId { job, .. }) if !scope.is_all() => {
-            Ok(rows.job_row(job)?.is_some_and(|row| scope.has_job(&row.spec)))
+            Ok(rows.job(job)?.is_some_and(|row| scope.has_job(&row.spec)))
         }
         LogScope::All | LogScope::Job(_) | LogScope::Run(_) => Ok(true),
     }
@@ -257,7 +257,7 @@ impl LineFilter {
         lines: &[LineRef],
     ) -> Result<Vec<pb::JobLogEntry>, BaseError> {
         let is_selected = |job: &JobSpec| self.scope.has_job(job) && self.selects_job(job);
-        let Some(job) = rows.job_row(run.job)?.filter(|job| is_selected(&job.spec)) else {
+        let Some(job) = rows.job(run.job)?.filter(|job| is_selected(&job.spec)) else {
             return Ok(Vec::new());
         };
         let path = match self.possible_ancestor_of(run) {

@@ -3,8 +3,8 @@
 use raftsman_domain::FieldError;
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{Reason, RpcError, pb};
-use raftsman_state_machine::query::listing::new_lines::LineCursor;
-use raftsman_state_machine::{LogScope, Rows};
+use raftsman_state_machine::views::listing::new_lines::LineCursor;
+use raftsman_state_machine::{LogScope, ReadRows, Rows};
 use tonic::Status;
 
 use super::logs::{entry_of, not_found, parse_target};
@@ -37,7 +37,7 @@ pub(super) async fn page(
                 Some(job) => Some((rows.new_job_lines(&job, from, limit)?, job.row)),
                 None => None,
             },
-            LogScope::Run(id) => match rows.run(id)?.zip(rows.job_row(id.job)?) {
+            LogScope::Run(id) => match rows.run(id)?.zip(rows.job(id.job)?) {
                 Some((run, job)) => Some((rows.new_run_lines(&run, from, limit)?, job)),
                 None => None,
             },

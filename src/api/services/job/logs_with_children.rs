@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, Position, RunId, Timestamp};
 use raftsman_protocol::pb;
-use raftsman_state_machine::query::listing::run_lines::{LineKey, LogMark};
-use raftsman_state_machine::{BaseError, LogEvent, LogView, Order, Rows};
+use raftsman_state_machine::views::listing::run_lines::{LineKey, LogMark};
+use raftsman_state_machine::{BaseError, LogEvent, LogView, Order, ReadRows, Rows};
 
 use self::merge::{Lines, Merge, MergeKey, Window};
 use super::descendants::{ChildPath, Descendant, Descendants};
@@ -66,7 +66,7 @@ pub(super) fn page(
     from: Option<MergeCursor>,
     limit: usize,
 ) -> Result<Option<MergedPage>, BaseError> {
-    let is_visible = rows.job_row(run.job)?.is_some_and(|job| criteria.scope.has_job(&job.spec));
+    let is_visible = rows.job(run.job)?.is_some_and(|job| criteria.scope.has_job(&job.spec));
     let Some(view) = rows.run(run)?.filter(|_| is_visible) else { return Ok(None) };
     let Descendants { found: mut sources, incomplete, continued_by } = Descendants::of(rows, &view)?;
     sources.push(Descendant { run, path: ChildPath::default(), created: Timestamp::ZERO, ended: None });
@@ -76,7 +76,7 @@ pub(super) fn page(
 
     let read = |position: usize, window: Window<'_>| -> Result<_, BaseError> {
         let (source, mut lines) = (&sources[position], Lines { matching: Vec::new(), cost: RUN_BYTES });
-        let Some((job, view)) = rows.job_row(source.run.job)?.zip(rows.run(source.run)?) else {
+        let Some((job, view)) = rows.job(source.run.job)?.zip(rows.run(source.run)?) else {
             gaps[position] = Some(Gap::Expired);
             return Ok(lines);
         };

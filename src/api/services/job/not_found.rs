@@ -3,6 +3,7 @@
 use raftsman_domain::{Millis, NodeGroup, RunId};
 use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::{Reason, RpcError};
+use raftsman_state_machine::ReadRows;
 use raftsman_state_machine::schema::command::JobRef;
 use tonic::Status;
 
@@ -19,7 +20,7 @@ pub(crate) fn job(tracker: &dyn Backend, job: &JobRef) -> Status {
 }
 
 pub(crate) fn run(tracker: &dyn Backend, run: RunId) -> Status {
-    let row = tracker.with_state(|machine| machine.tables().job_row(run.job)).ok().flatten();
+    let row = tracker.with_state(|machine| machine.tables().job(run.job)).ok().flatten();
     let row = row.filter(|row| CallerContext::scope().has_job(&row.spec));
     let retention = retention(tracker, row.as_ref().map(|row| &row.spec.node_group));
     RpcError::not_applied(Reason::RunNotFound, format!("run {run} is unknown or expired; {retention}")).into()

@@ -16,7 +16,7 @@ use raftsman_state_machine::schema::command::{
 use raftsman_state_machine::schema::reply::{CancelReply, OperationReply, Rejection};
 use raftsman_state_machine::schema::row::Recurrence;
 use raftsman_state_machine::schema::workflow::StepChoices;
-use raftsman_state_machine::{BaseError, Command, Reply, Rows, RunState, RunView, StateMachine};
+use raftsman_state_machine::{BaseError, Command, ReadRows, Reply, Rows, RunState, RunView, StateMachine};
 use tonic::Status;
 
 use super::precondition::Precondition;
@@ -221,8 +221,7 @@ pub(crate) async fn dismiss(
     let (outcome, run) = match &done.reply {
         Reply::Operation(OperationReply::Dismissed(run)) => (Outcome::Dismissed, Some(run)),
         Reply::Rejected(Rejection::AlreadyDismissed(run)) => {
-            let job =
-                read_after_entry(tracker, done.index, |machine| machine.tables().job_row(run.job)).await?;
+            let job = read_after_entry(tracker, done.index, |machine| machine.tables().job(run.job)).await?;
             if let Some(root) =
                 job.and_then(|job| job.spec.extension.parent.as_ref().map(|parent| parent.root))
             {
@@ -427,7 +426,7 @@ async fn fit_to_job(
     job: &JobRef,
     mut overrides: pb::RunOverrides,
 ) -> Result<pb::RunOverrides, Status> {
-    let read = |rows: &Rows<'_>| rows.resolve_job(job)?.map_or(Ok(None), |id| rows.job_row(id));
+    let read = |rows: &Rows<'_>| rows.resolve_job(job)?.map_or(Ok(None), |id| rows.job(id));
     let row = read_snapshot(tracker, read).await?.filter(|row| CallerContext::scope().has_job(&row.spec));
     let Some(spec) = row.as_ref().map(|row| &*row.spec) else { return Ok(overrides) };
     if !overrides.kind.is_empty() && spec.kind.as_str() != overrides.kind {

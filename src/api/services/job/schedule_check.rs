@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raftsman_calendar::check_schedule;
 use raftsman_domain::{FieldError, JobSpec, Timestamp, WorkCalendar};
-use raftsman_state_machine::{BaseError, Rows};
+use raftsman_state_machine::{BaseError, ReadRows, Rows};
 
 use crate::common::backend::Backend;
 

@@ -14,7 +14,7 @@ use raftsman_protocol::{RpcError, parse_job, pb};
 use raftsman_state_machine::schema::command::{ClientOpen, JobRef, RequestKey};
 use raftsman_state_machine::schema::limits::{CLIENT_WINDOW, REASON_CHARS_MAX};
 use raftsman_state_machine::{
-    BaseError, Command, JobState, JobView, Reply, Rows, RunState, RunView, StateMachine, Tables,
+    BaseError, Command, JobState, JobView, ReadRows, Reply, Rows, RunState, RunView, StateMachine, Tables,
 };
 use raftsman_storage::poll_in_place;
 use tokio_stream::wrappers::ReceiverStream;
@@ -350,7 +350,7 @@ impl JobHandler {
         let scope = CallerContext::scope();
         let runs = |rows: &Rows<'_>, ()| {
             let Some(id) = rows.resolve_job(&job)? else { return Ok(None) };
-            let Some(row) = rows.job_row(id)?.filter(|row| scope.has_job(&row.spec)) else { return Ok(None) };
+            let Some(row) = rows.job(id)?.filter(|row| scope.has_job(&row.spec)) else { return Ok(None) };
             Ok(Some((row, rows.runs(id, order, after, limit)?)))
         };
         let (found, mark) = read_rows(&self.0, request.consistency, |_| (), runs).await?;
@@ -368,7 +368,7 @@ pub(crate) fn stored_cron(rows: &Rows<'_>, job: &pb::Job) -> Option<CronSchedule
     let (group, task) =
         (NodeGroup::new(job.node_group.as_str()).ok()?, TaskId::new(job.task_id.as_str()).ok()?);
     let id = rows.find_job(&group, &task).ok()??;
-    match &rows.job_row(id).ok()??.spec.schedule {
+    match &rows.job(id).ok()??.spec.schedule {
         Schedule::Cron(cron) => Some(cron.clone()),
         Schedule::RealTime | Schedule::TriggerTime(_) | Schedule::Repeat(_) => None,
     }

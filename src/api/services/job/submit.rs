@@ -7,11 +7,11 @@ use raftsman_domain::{CronSchedule, FieldError, JobId, JobSpec, OnConflict, Time
 use raftsman_jobtracker::{CallerContext, Committed};
 use raftsman_protocol::{Reason, RpcError, pb};
 use raftsman_state_machine::planner::Plan;
-use raftsman_state_machine::query::references;
+use raftsman_state_machine::rules::references;
 use raftsman_state_machine::schema::command::{RequestKey, Submit};
 use raftsman_state_machine::schema::limits::SUBMIT_JOBS_MAX;
 use raftsman_state_machine::schema::reply::SubmitReply;
-use raftsman_state_machine::{Command, Reply};
+use raftsman_state_machine::{Command, ReadRows, Reply};
 use tonic::{Request, Status};
 
 use super::service::{parse, reply_error, stored_cron, submit_key, submitter};
@@ -122,7 +122,7 @@ async fn describe_existing(
     submitted: &JobSpec,
     result: &mut pb::SubmitResult,
 ) -> Result<(), Status> {
-    let row = read_after_entry(tracker, done.index, |machine| machine.tables().job_row(job)).await?;
+    let row = read_after_entry(tracker, done.index, |machine| machine.tables().job(job)).await?;
     if let Some(row) = row {
         result.existing_kind = row.spec.kind.to_string();
         result.has_other_payload = !is_same_payload(&row.spec.payload, &submitted.payload)

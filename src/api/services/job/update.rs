@@ -11,7 +11,7 @@ use raftsman_jobtracker::{CallerContext, Committed};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::command::{RequestKey, Update};
 use raftsman_state_machine::schema::reply::UpdateReply;
-use raftsman_state_machine::{Command, Reply};
+use raftsman_state_machine::{Command, ReadRows, Reply};
 use tonic::Status;
 
 use super::service::{parse_reason, reply_error};
@@ -48,7 +48,7 @@ pub(crate) async fn update(
     let values = request.job.take().unwrap_or_default();
     tracker.catch_up(None).await?;
     let found = tracker.with_state(|machine| match machine.tables().resolve_job(&job)? {
-        Some(id) => machine.tables().job_row(id),
+        Some(id) => machine.tables().job(id),
         None => Ok(None),
     });
     // Validation errors would describe a job that the caller may not read.

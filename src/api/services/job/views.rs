@@ -16,7 +16,7 @@ use raftsman_state_machine::schema::row::{
 };
 use raftsman_state_machine::schema::run_summary::{RecentRun, RunSummaryRow};
 use raftsman_state_machine::{
-    BaseError, JobState, JobView, LogEvent, LogView, Rows, RunState, RunView, SKIPPED_BY_RESTORE,
+    BaseError, JobState, JobView, LogEvent, LogView, ReadRows, Rows, RunState, RunView, SKIPPED_BY_RESTORE,
 };
 
 pub(crate) fn final_job_state(final_state: FinalState) -> pb::JobState {

@@ -4,9 +4,9 @@ use raftsman_domain::workflow::limits::STEPS_MAX;
 use raftsman_domain::{FieldError, RunId, StepName, Warning};
 use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::pb;
-use raftsman_state_machine::StateMachine;
 use raftsman_state_machine::schema::command::{JobRef, RetryTarget};
 use raftsman_state_machine::schema::workflow::StepChoices;
+use raftsman_state_machine::{ReadRows, StateMachine};
 use tonic::Status;
 
 use crate::common::backend::Backend;
@@ -43,7 +43,7 @@ pub(crate) async fn resolve_target(
     let find = |machine: &StateMachine| {
         let rows = machine.tables();
         let Some(id) = rows.resolve_job(job)? else { return Ok((None, None)) };
-        if rows.job_row(id)?.is_none_or(|row| !scope.has_job(&row.spec)) {
+        if rows.job(id)?.is_none_or(|row| !scope.has_job(&row.spec)) {
             return Ok((None, None));
         }
         Ok((rows.resolve_retry(id, names_steps)?, rows.ambiguous_retry(id, names_steps)?))
@@ -62,7 +62,7 @@ pub(crate) async fn resolve_failed(
     let find = |machine: &StateMachine| {
         let rows = machine.tables();
         let Some(id) = rows.resolve_job(job)? else { return Ok(None) };
-        if rows.job_row(id)?.is_none_or(|row| !scope.has_job(&row.spec)) {
+        if rows.job(id)?.is_none_or(|row| !scope.has_job(&row.spec)) {
             return Ok(None);
         }
         rows.resolve_failed(id)?.map(|run| Ok((run, rows.other_dead_runs(run)?))).transpose()

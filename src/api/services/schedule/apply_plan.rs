@@ -11,15 +11,15 @@ use raftsman_domain::{
     FieldError, JobId, JobPatch, JobSet, JobSpec, Kind, NodeGroup, SecretParams, TaskId, Timestamp, Warning,
 };
 use raftsman_protocol::{RpcError, parse_job, pb};
-use raftsman_state_machine::query::job_set::{JobPlan, Planner as JobPlanner, plan_job};
-use raftsman_state_machine::query::references;
+use raftsman_state_machine::rules::job_set::{JobPlan, Planner as JobPlanner, plan_job};
+use raftsman_state_machine::rules::references;
 use raftsman_state_machine::schema::command::{RequestKey, Submit};
 use raftsman_state_machine::schema::guard::Guard;
 use raftsman_state_machine::schema::job_set::{
     AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, DefinitionExtension, JobDefinition,
 };
 use raftsman_state_machine::schema::row::Row;
-use raftsman_state_machine::{BaseError, Command, Key, Rows, Tables, planner};
+use raftsman_state_machine::{BaseError, Command, Key, ReadRows, Rows, Tables, planner};
 
 use super::field_changes::{changed_secrets, field_changes};
 use super::settings_edit::SettingsEdit;
@@ -404,7 +404,7 @@ impl Planner<'_> {
 
     fn manual_revisions(&self, rows: &Rows<'_>, plan: &JobPlan) -> Result<Vec<pb::Revision>, BaseError> {
         let Some(member) = &plan.member else { return Ok(Vec::new()) };
-        let job = rows.job_row(member.job)?.filter(|job| self.guard.scope.has_job(&job.spec));
+        let job = rows.job(member.job)?.filter(|job| self.guard.scope.has_job(&job.spec));
         let Some(job) = job else { return Ok(Vec::new()) };
         let revisions = rows.revisions_since(member.job, &job, member.revision.saturating_add(1))?;
         let manual = revisions.iter().filter(|view| view.change.as_ref().is_none_or(|row| row.set.is_none()));

@@ -3,10 +3,10 @@
 use std::ops::Bound;
 
 use raftsman_domain::{JobSpec, NodeGroup, Schedule, Scope, Warning, WarningCode};
-use raftsman_state_machine::query::job_set::{JobPlan, Planner};
-use raftsman_state_machine::query::work::counting::Counting;
+use raftsman_state_machine::rules::job_set::{JobPlan, Planner};
+use raftsman_state_machine::rules::work::counting::Counting;
 use raftsman_state_machine::schema::job_set::{ApplyOutcome, JobDefinition};
-use raftsman_state_machine::{BaseError, JobState, Key, Rows};
+use raftsman_state_machine::{BaseError, JobState, Key, ReadRows, Rows};
 
 /// The node groups in which a new job's task id is looked up.
 const GROUPS_MAX: usize = 256;

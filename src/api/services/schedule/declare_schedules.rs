@@ -8,7 +8,7 @@ use raftsman_domain::{FieldError, JobSet, Millis, NodeGroup, TaskId};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::pb::schedule_service_client::ScheduleServiceClient;
 use raftsman_protocol::{duration, pb, read_duration};
-use raftsman_state_machine::query::schedule_set::Declared;
+use raftsman_state_machine::rules::schedule_set::Declared;
 use raftsman_state_machine::schema::job_set::JOBS_PER_COMMAND_MAX;
 use raftsman_state_machine::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange};
 use raftsman_state_machine::{Command, Reply, Rows};

@@ -16,7 +16,9 @@ use raftsman_state_machine::schema::command::{
 use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
 use raftsman_state_machine::schema::job_set::{ApplyJobs, PruneJobs};
 use raftsman_state_machine::schema::row::Row;
-use raftsman_state_machine::{Command, EmptyBaseStore, JobState, Key, LogEntry, Reply, StateMachine};
+use raftsman_state_machine::{
+    Command, EmptyBaseStore, JobState, Key, LogEntry, ReadRows, Reply, StateMachine,
+};
 
 use super::apply_plan::{Plan, Planned, Planner};
 use super::{apply_options, list_job_set, list_revisions, parse_owner, parse_set, prune_jobs, rollback_job};
@@ -142,7 +144,7 @@ impl InMemoryCluster {
 
     pub fn revisions(&self, id: JobId) -> Vec<pb::Revision> {
         let rows = self.machine.tables();
-        let Some(job) = rows.job_row(id).expect(READABLE) else { return Vec::new() };
+        let Some(job) = rows.job(id).expect(READABLE) else { return Vec::new() };
         rows.revisions_since(id, &job, 1)
             .expect(READABLE)
             .iter()
@@ -163,7 +165,7 @@ impl InMemoryCluster {
     /// Rolls the job's last change back, if it has one.
     pub fn roll_back(&mut self, id: JobId) {
         let rows = self.machine.tables();
-        let job = rows.job_row(id).expect(READABLE).expect(VALID);
+        let job = rows.job(id).expect(READABLE).expect(VALID);
         if let Some(Row::Revision(last)) = rows.get(&Key::Revision(id, job.revision)).expect(READABLE) {
             self.update(id, rollback_job::restoring(&job.spec, &last.previous));
         }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use raftsman_domain::{JobId, JobSet, Kind, Millis, NodeGroup, Scope};
-use raftsman_state_machine::query::schedule_set::ActiveSchedule;
+use raftsman_state_machine::rules::schedule_set::ActiveSchedule;
 use raftsman_state_machine::schema::schedule_set::{Declarer, MembershipChange, ScheduleRef};
 
 /// A process declares at least this often within `prune_after`, so that a few lost calls do no harm.

@@ -3,7 +3,7 @@
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::pb;
 use raftsman_state_machine::Rows;
-use raftsman_state_machine::query::listing::set_members::{MemberKey, MemberView};
+use raftsman_state_machine::views::listing::set_members::{MemberKey, MemberView};
 use tonic::Status;
 
 use super::{parse_set, task_key};

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use raftsman_domain::{FieldError, JobId, Scope};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{pb, timestamp};
-use raftsman_state_machine::query::revisions::RevisionView;
+use raftsman_state_machine::rules::revisions::RevisionView;
 use raftsman_state_machine::schema::command::JobRef;
 use raftsman_state_machine::schema::row::JobRow;
-use raftsman_state_machine::{BaseError, Rows};
+use raftsman_state_machine::{BaseError, ReadRows, Rows};
 use tonic::Status;
 
 use super::field_changes::{Payloads, changes_with};
@@ -45,7 +45,7 @@ impl History {
     /// Returns `None` if the job does not exist or is outside the scope.
     pub(super) fn read(rows: &Rows<'_>, job: &JobRef, scope: &Scope) -> Result<Option<History>, BaseError> {
         let Some(id) = rows.resolve_job(job)? else { return Ok(None) };
-        let Some(job) = rows.job_row(id)?.filter(|job| scope.has_job(&job.spec)) else { return Ok(None) };
+        let Some(job) = rows.job(id)?.filter(|job| scope.has_job(&job.spec)) else { return Ok(None) };
         let revisions = rows.revisions_since(id, &job, 1)?;
         Ok(Some(History { id, job, revisions }))
     }

@@ -6,11 +6,11 @@ use raftsman_domain::{JobId, Millis, NodeGroup, Owner, Timestamp};
 use raftsman_jobtracker::health::Health;
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{pb, read_timestamp};
-use raftsman_state_machine::query::listing::schedules::{
+use raftsman_state_machine::schema::row::{JobRow, PeriodicRow};
+use raftsman_state_machine::views::listing::schedules::{
     FirstPass, ScheduleCursor, ScheduleListRequest, WINDOW_JOBS_MAX,
 };
-use raftsman_state_machine::schema::row::{JobRow, PeriodicRow};
-use raftsman_state_machine::{BaseError, JobFilter, LoadSnapshot, Rows, StateMachine};
+use raftsman_state_machine::{BaseError, JobFilter, LoadSnapshot, ReadRows, Rows, StateMachine};
 use tonic::{Request, Status};
 
 use crate::auth::middleware;

@@ -4,8 +4,8 @@
 
 use raftsman_domain::{JobSpec, Warning, WarningCode};
 use raftsman_state_machine::planner::{Plan, PlanEffect};
-use raftsman_state_machine::query::job_set::JobPlan;
-use raftsman_state_machine::query::work::{is_same_apart_from_settings, is_same_work};
+use raftsman_state_machine::rules::job_set::JobPlan;
+use raftsman_state_machine::rules::work::{is_same_apart_from_settings, is_same_work};
 use raftsman_state_machine::schema::job_set::ApplyOutcome;
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::{BaseError, JobState, Rows};

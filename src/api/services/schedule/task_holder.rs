@@ -7,12 +7,12 @@ use std::sync::Arc;
 use raftsman_domain::{FieldError, JobSet, NodeGroup, Scope, TaskId};
 use raftsman_jobtracker::{CallerContext, Committed};
 use raftsman_protocol::{Reason, RpcError};
-use raftsman_state_machine::query::schedule_set::Declared;
+use raftsman_state_machine::rules::schedule_set::Declared;
 use raftsman_state_machine::schema::command::TaskHolder;
 use raftsman_state_machine::schema::command::{Precondition, RequestKey};
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::schema::row::JobRow;
-use raftsman_state_machine::{Command, Envelope, Reply, Rows};
+use raftsman_state_machine::{Command, Envelope, ReadRows, Reply, Rows};
 use tonic::Status;
 
 use crate::common::backend::{Backend, read_snapshot};
@@ -41,7 +41,7 @@ pub(super) async fn decide_and_propose(
     for _ in 0..DECISIONS_MAX {
         let read = |rows: &Rows<'_>| {
             let holder = rows.task_holder(group, task)?;
-            let job = holder.job().map(|id| rows.job_row(id)).transpose()?.flatten();
+            let job = holder.job().map(|id| rows.job(id)).transpose()?.flatten();
             let stored = Stored {
                 holder,
                 job: job.filter(|job| scope.has_job(&job.spec)),

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use raftsman_domain::{Step, StepName, When};
 use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::pb;
-use raftsman_state_machine::query::steps::StepsView;
 use raftsman_state_machine::schema::command::Cancel;
 use raftsman_state_machine::schema::reply::{CancelReply, Rejection};
-use raftsman_state_machine::{BaseError, Command, Reply, Rows, RunState};
+use raftsman_state_machine::views::steps::StepsView;
+use raftsman_state_machine::{BaseError, Command, ReadRows, Reply, Rows, RunState};
 use tonic::Status;
 
 use super::explainer::Explainer;

@@ -12,12 +12,13 @@ use raftsman_domain::{
 use raftsman_jobtracker::CallerContext;
 use raftsman_protocol::{Reason, RpcError, pb, read_timestamp};
 use raftsman_state_machine::planner::{BackfillPlan, BackfillSource, Plan};
-use raftsman_state_machine::query::backfills::{self, CoveredTimes, backfill_job};
-use raftsman_state_machine::query::work::counting::Counting;
+use raftsman_state_machine::rules::backfills::{self, CoveredTimes, backfill_job};
+use raftsman_state_machine::rules::work::counting::Counting;
 use raftsman_state_machine::schema::command::Submit;
 use raftsman_state_machine::schema::reply::{Rejection, SubmitReply};
 use raftsman_state_machine::schema::row::{JobRow, PeriodicRow, Recurrence};
-use raftsman_state_machine::{BaseError, Command, Reply, Rows};
+use raftsman_state_machine::views::backfills::unsettled_from;
+use raftsman_state_machine::{BaseError, Command, ReadRows, Reply, Rows};
 use tonic::Status;
 
 use super::backfill_doubts::{self, Doubt};
@@ -42,7 +43,7 @@ struct Source {
 
 impl Source {
     fn read(rows: &Rows<'_>, id: JobId, job: Arc<JobRow>) -> Result<Source, BaseError> {
-        let periodic = rows.periodic_row(id)?;
+        let periodic = rows.periodic(id)?;
         let calendar =
             job.spec.extension.calendar.as_ref().map(|name| rows.calendar(name)).transpose()?.flatten();
         // The time of the submit determines the grid of a job that was never changed, unless its first time had passed.
@@ -87,7 +88,7 @@ pub(crate) async fn backfill(
     let (scope, missing) = (CallerContext::scope(), request.missing || !request.allow_repeat);
     let read = |rows: &Rows<'_>| {
         let Some(id) = rows.resolve_job(&target)? else { return Ok(None) };
-        let Some(job) = rows.job_row(id)?.filter(|job| scope.has_job(&job.spec)) else { return Ok(None) };
+        let Some(job) = rows.job(id)?.filter(|job| scope.has_job(&job.spec)) else { return Ok(None) };
         let covered = match rows.covered_times((id, &*job.spec), &range)? {
             None if !missing => {
                 Some(CoveredTimes { record: rows.successful_times(id)?, ..CoveredTimes::default() })
@@ -121,7 +122,7 @@ pub(crate) async fn backfill(
         periodic.as_ref().filter(|row| !row.suspended).map(|row| row.extension.delay).unwrap_or_default();
     let past = range.start..range.end.min(tracker.now() - delay + Millis::new(1));
     let schedule = past_times(Arc::clone(&job), calendar, origin, past.clone()).await?;
-    let unsettled = periodic.and_then(|row| backfills::unsettled_from(&row, tracker.now()));
+    let unsettled = periodic.and_then(|row| unsettled_from(&row, tracker.now()));
     let source = BackfillSource { job: &job, covered: &covered, unsettled };
     let mut planned = source.plan(&schedule, missing);
     let zone = backfill_doubts::zone_of(&job.spec);
@@ -192,7 +193,7 @@ pub(crate) async fn backfill(
     };
     response.plan.take_if(|_| exists);
     // The original job may have ended since, in which case the next task id was computed above.
-    if is_retry && let Ok(Some(original)) = tracker.with_state(|machine| machine.tables().job_row(*job)) {
+    if is_retry && let Ok(Some(original)) = tracker.with_state(|machine| machine.tables().job(*job)) {
         response.task_id = original.spec.task_id.to_string();
     }
     Ok(pb::BackfillResponse { job_id: job.to_string(), exists, committed: commit_info(&done), ..response })

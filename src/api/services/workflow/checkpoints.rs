@@ -12,7 +12,7 @@ use raftsman_protocol::{Reason, RpcError, pb, timestamp};
 use raftsman_state_machine::schema::checkpoint::{
     CheckpointKind, CheckpointOperation, CheckpointRow, SignalRow, WaitOperation, WaitState, WriteCheckpoint,
 };
-use raftsman_state_machine::{BaseError, Command, Reply, Rows, RunState, StateMachine};
+use raftsman_state_machine::{BaseError, Command, ReadRows, Reply, Rows, RunState, StateMachine};
 use tonic::Status;
 
 use super::execution::Claim;

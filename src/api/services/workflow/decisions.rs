@@ -2,8 +2,8 @@
 
 use raftsman_protocol::{pb, timestamp};
 use raftsman_state_machine::BaseError;
-use raftsman_state_machine::query::steps::StepsView;
 use raftsman_state_machine::schema::workflow::{Decision, Verdict};
+use raftsman_state_machine::views::steps::StepsView;
 
 use super::explainer::{Explainer, cause};
 

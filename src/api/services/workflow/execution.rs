@@ -12,12 +12,12 @@ use raftsman_domain::{
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::pb;
 use raftsman_protocol::workflow::workflow_from_pb;
-use raftsman_state_machine::query::inputs::InputCursor;
-use raftsman_state_machine::query::steps::ChildView;
+use raftsman_state_machine::rules::steps::ChildView;
 use raftsman_state_machine::schema::reply::Rejection;
 use raftsman_state_machine::schema::row::ActiveRun;
 use raftsman_state_machine::schema::workflow::Emit;
-use raftsman_state_machine::{BaseError, Command, Reply, Rows, StateMachine, Tables};
+use raftsman_state_machine::views::inputs::InputCursor;
+use raftsman_state_machine::{BaseError, Command, ReadRows, Reply, Rows, StateMachine, Tables};
 use tonic::Status;
 
 use super::steps::child_state;

@@ -8,7 +8,7 @@ use raftsman_state_machine::schema::row::{
     ActiveRun, ActiveState, FinalState, HistoryRow, LoggedOperation, SkipReason,
 };
 use raftsman_state_machine::schema::workflow::StepState;
-use raftsman_state_machine::{BaseError, JobView, RunState, RunView};
+use raftsman_state_machine::{BaseError, JobView, ReadRows, RunState, RunView};
 use tonic::Status;
 
 use super::explain_changes::expiry_cause;

@@ -3,9 +3,9 @@
 use raftsman_domain::RunId;
 use raftsman_jobtracker::health::{Action, Advice};
 use raftsman_protocol::pb;
-use raftsman_state_machine::query::work::changed_work;
+use raftsman_state_machine::rules::work::changed_work;
 use raftsman_state_machine::schema::row::ActiveRun;
-use raftsman_state_machine::{BaseError, JobView, RunView};
+use raftsman_state_machine::{BaseError, JobView, ReadRows, RunView};
 
 use super::explainer::{Explainer, advised, cause, related_to};
 use super::step_causes::why_stopped;
@@ -19,7 +19,7 @@ impl Explainer<'_> {
     ) -> Result<Option<pb::Cause>, BaseError> {
         let root = active.extension.child.as_ref().map_or(run, |link| link.root);
         let live = self.rows.active_run(root)?.filter(|live| live.parent_state().is_some());
-        let (Some(live), Some(job)) = (live, self.rows.job_row(root.job)?) else { return Ok(None) };
+        let (Some(live), Some(job)) = (live, self.rows.job(root.job)?) else { return Ok(None) };
         if live.revision == job.revision {
             return Ok(None);
         }

@@ -6,7 +6,7 @@ use raftsman_domain::{RunId, StepName};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::checkpoint::{CheckpointKind, StoreId, WaitState};
 use raftsman_state_machine::schema::row::{FinalState, HistoryRow};
-use raftsman_state_machine::{BaseError, RunState, RunView};
+use raftsman_state_machine::{BaseError, ReadRows, RunState, RunView};
 
 use super::explainer::{Explainer, cause};
 

@@ -7,7 +7,7 @@ use raftsman_jobtracker::health::{Advice, Health, IndexReader, read_indexes};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::row::{ActiveRun, LoggedOperation};
 use raftsman_state_machine::{
-    AuditFilter, BaseError, JobView, LoadSnapshot, Order, Rows, RunState, TimeRange,
+    AuditFilter, BaseError, JobView, LoadSnapshot, Order, ReadRows, Rows, RunState, TimeRange,
 };
 
 pub(super) const AWAITING_APPROVAL: &str = "awaiting_approval";
@@ -242,7 +242,7 @@ impl<'a> Explainer<'a> {
 
     fn suspension_cause(&self, job: JobId, since: Timestamp) -> Result<pb::Cause, BaseError> {
         let advice = self.health.advice_for_suspension(job)?;
-        if self.rows.job_row(job)?.is_some_and(|row| row.is_held()) {
+        if self.rows.job(job)?.is_some_and(|row| row.is_held()) {
             let description = format!(
                 "a restore holds job {job} for review, because the old cluster may already have run it"
             );

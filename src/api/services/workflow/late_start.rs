@@ -4,7 +4,7 @@
 use raftsman_domain::{Identity, Millis, RunId, Timestamp};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::row::{ActiveState, LoggedOperation};
-use raftsman_state_machine::{BaseError, JobView, Order, RunState, RunView};
+use raftsman_state_machine::{BaseError, JobView, Order, ReadRows, RunState, RunView};
 
 use super::explainer::{Explainer, cause, related_to};
 
@@ -56,7 +56,7 @@ impl Explainer<'_> {
         }
         let group = &spec.node_group;
         if let Some(identity) = tracker
-            && let Some(row) = self.rows.tracker_row(group, &identity)?
+            && let Some(row) = self.rows.tracker(group, &identity)?
             && row.is_online()
             && released(row.since)
         {

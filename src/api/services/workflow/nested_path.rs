@@ -6,7 +6,7 @@ use std::sync::Arc;
 use raftsman_domain::{FieldError, Parent, RunId, StepName};
 use raftsman_protocol::parse_id;
 use raftsman_state_machine::schema::workflow::{ChildRow, WorkflowId};
-use raftsman_state_machine::{BaseError, Rows, RunView};
+use raftsman_state_machine::{BaseError, ReadRows, Rows, RunView};
 
 /// The most segments that a path may have. It is more than workflows can be nested.
 const SEGMENTS_MAX: usize = 64;

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use raftsman_domain::{Children, RunId, Step, When};
 use raftsman_protocol::pb;
-use raftsman_state_machine::query::steps::{ChildOutcome, ChildView, StepsView};
+use raftsman_state_machine::rules::steps::{ChildOutcome, ChildView};
 use raftsman_state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowRow};
-use raftsman_state_machine::{BaseError, RunState};
+use raftsman_state_machine::views::steps::StepsView;
+use raftsman_state_machine::{BaseError, ReadRows, RunState};
 
 use super::explainer::{AWAITING_APPROVAL, Explainer, GROUP_PAUSED, cause, pin_of, related_to, with_detail};
 use super::steps::distinct_predecessors;

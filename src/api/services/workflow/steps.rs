@@ -4,7 +4,7 @@ use raftsman_domain::presentation::error_line;
 use raftsman_domain::{Children, Step, StepName};
 use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::{pb, timestamp};
-use raftsman_state_machine::query::steps::{ChildOutcome, ChildView};
+use raftsman_state_machine::rules::steps::{ChildOutcome, ChildView};
 use raftsman_state_machine::schema::workflow::{StepRow, StepState};
 use raftsman_state_machine::{BaseError, RunView};
 use tonic::Status;

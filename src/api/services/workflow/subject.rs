@@ -3,9 +3,9 @@
 use raftsman_domain::{FieldError, Parent, Principal, Right, RunId, Scope, Workflow};
 use raftsman_jobtracker::{CallerContext, JobTracker};
 use raftsman_protocol::{Reason, RpcError, parse_id, pb};
-use raftsman_state_machine::query::steps::StepsView;
 use raftsman_state_machine::schema::command::JobRef;
-use raftsman_state_machine::{BaseError, JobView, Purpose, Rows, RunView, StateMachine, Tables};
+use raftsman_state_machine::views::steps::StepsView;
+use raftsman_state_machine::{BaseError, JobView, Purpose, ReadRows, Rows, RunView, StateMachine, Tables};
 use tonic::Status;
 
 use super::explainer::Explainer;
@@ -99,7 +99,7 @@ impl Target {
         };
         let Some(job) = id.map(|id| rows.job_view(id)).transpose()?.flatten() else { return Ok(None) };
         // Access to a tree is access to its root. A child that has outlived its root stands for itself.
-        let root = job.row.spec.extension.parent.as_ref().map(|parent| rows.job_row(parent.root.job));
+        let root = job.row.spec.extension.parent.as_ref().map(|parent| rows.job(parent.root.job));
         if !scope.has_job(&root.transpose()?.flatten().as_ref().unwrap_or(&job.row).spec) {
             return Ok(None);
         }

@@ -10,14 +10,14 @@ use raftsman_domain::{
 };
 use raftsman_protocol::pb;
 use raftsman_state_machine::fixture::Fixture;
-use raftsman_state_machine::query::backfills;
-use raftsman_state_machine::query::steps::ChildOutcome;
+use raftsman_state_machine::rules::backfills;
+use raftsman_state_machine::rules::steps::ChildOutcome;
 use raftsman_state_machine::schema::command::{
     Cancel, Complete, Completion, Dispatch, Drain, JobOperation, JobRef, PauseQueue, RequestKey, RetryTarget,
     Submit, Terminate, TrackerOnline,
 };
 use raftsman_state_machine::schema::reply::SubmitReply;
-use raftsman_state_machine::{Command, JobFilter, JobListRequest, Order, Queue, Reply};
+use raftsman_state_machine::{Command, JobFilter, JobListRequest, Order, Queue, ReadRows, Reply};
 
 use super::explainer::Explainer;
 use super::subject::{Subject, Target, oldest_children};
@@ -417,7 +417,7 @@ fn backfill_runs_copies_of_the_job_at_its_scheduled_times() {
     let planned: Vec<_> =
         children.iter().map(|run| tables.active_run(*run).unwrap().unwrap().planned()).collect();
     assert_eq!(planned, times);
-    let copy = Arc::clone(&tables.job_row(children[0].job).unwrap().unwrap().spec);
+    let copy = Arc::clone(&tables.job(children[0].job).unwrap().unwrap().spec);
     assert_eq!(
         (&copy.kind, &copy.payload, copy.run_timeout),
         (&original.kind, &original.payload, original.run_timeout)

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use raftsman_domain::presentation::{error_line, terminal_text};
 use raftsman_domain::{AlarmRule, RunId, Schedule};
-use raftsman_state_machine::BaseError;
-use raftsman_state_machine::query::failures::failure_group;
+use raftsman_state_machine::rules::failures::failure_group;
 use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
+use raftsman_state_machine::{BaseError, ReadRows};
 
 use super::incident::cause;
 use super::notification::{IncidentReport, Notification, RunDetails};
@@ -87,9 +87,9 @@ pub(super) fn add(
 }
 
 fn run_details(snapshot: &Snapshot<'_>, job: &AlarmJob) -> Result<RunDetails, BaseError> {
-    let row = job.run.map(|run| snapshot.rows.finished_run(run)).transpose()?.flatten();
+    let row = job.run.map(|run| snapshot.rows.history_row(run)).transpose()?.flatten();
     let failed = row.filter(|row| row.has_failed() && row.failure_text() == job.error);
-    let spec = snapshot.rows.job_row(job.job)?.map(|row| Arc::clone(&row.spec));
+    let spec = snapshot.rows.job(job.job)?.map(|row| Arc::clone(&row.spec));
     let time_zone = match spec.as_ref().map(|spec| &spec.schedule) {
         Some(Schedule::Cron(cron)) => Some(cron.time_zone.clone()),
         Some(_) | None => None,
@@ -123,7 +123,7 @@ fn tripped_keys(
     let mut keys = Vec::new();
     for key in tripped.unwrap_or_default() {
         let id = snapshot.root_job(key.trip.run)?;
-        let job = snapshot.rows.job_row(id)?.map(|row| AlarmJob::new(id, &row.spec, None));
+        let job = snapshot.rows.job(id)?.map(|row| AlarmJob::new(id, &row.spec, None));
         if job.is_some_and(|job| target.settings.route.has_job(&job)) {
             keys.push(format!("{:?}", key.key.as_str()));
         }
@@ -132,7 +132,7 @@ fn tripped_keys(
 }
 
 fn described_failure(snapshot: &Snapshot<'_>, run: RunId) -> Result<Option<AlarmJob>, BaseError> {
-    let Some((row, job)) = snapshot.rows.finished_run(run)?.zip(snapshot.rows.job_row(run.job)?) else {
+    let Some((row, job)) = snapshot.rows.history_row(run)?.zip(snapshot.rows.job(run.job)?) else {
         return Ok(None);
     };
     let place = row.extension.error_origin.as_ref().map(|origin| origin.place()).unwrap_or_default();
@@ -166,7 +166,7 @@ fn add_waiting_jobs(
     report.has_more_jobs = ready.len() == WAITING_RUNS_MAX;
     let roots: Result<BTreeSet<_>, _> = ready.iter().map(|rank| snapshot.root_job(rank.2)).collect();
     for id in roots? {
-        let Some(row) = snapshot.rows.job_row(id)? else { continue };
+        let Some(row) = snapshot.rows.job(id)? else { continue };
         let job = AlarmJob::new(id, &row.spec, None);
         if target.settings.route.has_job(&job) && cause::of_job(snapshot, id)?.contains(&incident.cause) {
             report.jobs.push(job);

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raftsman_domain::{AlarmRule, RunId, Scope};
-use raftsman_state_machine::query::failures::FailureState;
+use raftsman_state_machine::rules::failures::FailureState;
 use raftsman_state_machine::schema::command::OfflineReason;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::row::{FinalState, Row, TrackerState};
-use raftsman_state_machine::{BaseError, Key, Order, RunState};
+use raftsman_state_machine::{BaseError, Key, Order, ReadRows, RunState};
 
 use super::AlarmView;
 use super::snapshot::Snapshot;
@@ -137,7 +137,7 @@ fn works_again(snapshot: &Snapshot<'_>, alarm: &AlarmView, job: &AlarmJob) -> Re
     }
     // The success of another request to an on-demand job says nothing about the run that was stuck.
     let is_about_one_request = !matches!(alarm.rule, AlarmRule::JobFailed | AlarmRule::JobStale)
-        && rows.job_row(job.job)?.is_some_and(|row| row.spec.is_on_demand());
+        && rows.job(job.job)?.is_some_and(|row| row.spec.is_on_demand());
     if !is_about_one_request
         && rows.run_summary(job.job)?.is_some_and(|summary| summary.last_success >= Some(alarm.row.raised))
         || alarm.rule == AlarmRule::JobFailed && job.run.map_or(Ok(false), |run| rows.is_repaired(run))?
@@ -146,7 +146,7 @@ fn works_again(snapshot: &Snapshot<'_>, alarm: &AlarmView, job: &AlarmJob) -> Re
     }
     let needs_success =
         matches!(alarm.rule, AlarmRule::JobFailed | AlarmRule::JobStale | AlarmRule::StepFailed);
-    if needs_success || rows.job_row(job.job)?.is_none_or(|row| row.suspended.is_some()) {
+    if needs_success || rows.job(job.job)?.is_none_or(|row| row.suspended.is_some()) {
         return Ok(false);
     }
     let run = job.run.map(|run| rows.run(run)).transpose()?.flatten();

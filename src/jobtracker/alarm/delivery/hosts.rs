@@ -3,7 +3,7 @@
 use raftsman_domain::{Children, RunId};
 use raftsman_state_machine::schema::row::ActiveState;
 use raftsman_state_machine::schema::workflow::WorkflowId;
-use raftsman_state_machine::{BaseError, Rows, RunState};
+use raftsman_state_machine::{BaseError, ReadRows, Rows, RunState};
 
 /// How many children of a broadcast are read. A message has room for fewer names.
 const CHILDREN_MAX: usize = 1000;
@@ -39,7 +39,7 @@ pub(super) fn of(rows: &Rows<'_>, run: RunId) -> Result<Hosts, BaseError> {
         hosts.broadcast = failed_broadcast(rows, id)?;
     }
     let executed = rows.failed_descendant(run)?.unwrap_or(run);
-    let Some((run, job)) = rows.run(executed)?.zip(rows.job_row(executed.job)?) else { return Ok(hosts) };
+    let Some((run, job)) = rows.run(executed)?.zip(rows.job(executed.job)?) else { return Ok(hosts) };
     let (executing, last) = match &run.state {
         RunState::Active(active) => match &active.state {
             ActiveState::Executing { tracker, .. } => (Some(tracker), active.attempts.last()),

@@ -3,7 +3,7 @@
 use raftsman_domain::{Position, RunId};
 use raftsman_protocol::truncate_utf8;
 use raftsman_state_machine::schema::row::{JobLogKind, Row};
-use raftsman_state_machine::{BaseError, Key, Rows};
+use raftsman_state_machine::{BaseError, Key, ReadRows, Rows};
 
 /// Enough lines for the end of a stack trace, and few enough for a chat message.
 pub(super) const LOG_LINES_MAX: usize = 10;
@@ -23,7 +23,7 @@ pub(super) struct Tail {
 /// Returns the last lines of the run's output, oldest first.
 pub(super) fn last_lines(rows: &Rows<'_>, run: RunId) -> Result<Vec<String>, BaseError> {
     // The log of a deleted job remains until retention cleanup reaches it.
-    if rows.job_row(run.job)?.is_none() {
+    if rows.job(run.job)?.is_none() {
         return Ok(Vec::new());
     }
     // A workflow has no output of its own.

@@ -7,7 +7,7 @@ use raftsman_domain::{AlarmRule, AlarmTarget, FieldError, Timestamp};
 use raftsman_protocol::pb;
 use raftsman_state_machine::schema::extension::RouteExtension;
 use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
-use raftsman_state_machine::{BaseError, Rows};
+use raftsman_state_machine::{BaseError, ReadRows, Rows};
 use reqwest::Url;
 
 use super::queue::{Queue, Recipient};

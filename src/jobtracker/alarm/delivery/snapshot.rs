@@ -1,7 +1,7 @@
 //! One view of the cluster's jobs and TaskTrackers, from which notifications get their causes and details.
 
 use raftsman_domain::{JobId, NodeGroup, RunId};
-use raftsman_state_machine::{BaseError, LoadSnapshot, Rows};
+use raftsman_state_machine::{BaseError, LoadSnapshot, ReadRows, Rows};
 
 use super::AlarmOptions;
 use crate::JobTracker;
@@ -41,13 +41,13 @@ pub(super) async fn read<T: Send + 'static>(
 impl Snapshot<'_> {
     /// Returns the problems of a job, the most urgent first.
     pub(super) fn problems(&self, id: JobId) -> Result<Vec<Problem>, BaseError> {
-        let Some(job) = self.rows.job_row(id)? else { return Ok(Vec::new()) };
-        Ok(self.health.assess(id, &job, self.rows.periodic_row(id)?.as_deref())?.problems)
+        let Some(job) = self.rows.job(id)? else { return Ok(Vec::new()) };
+        Ok(self.health.assess(id, &job, self.rows.periodic(id)?.as_deref())?.problems)
     }
 
     /// Returns the job at the top of the run's tree.
     pub(super) fn root_job(&self, run: RunId) -> Result<JobId, BaseError> {
-        let job = self.rows.job_row(run.job)?;
+        let job = self.rows.job(run.job)?;
         Ok(job.and_then(|job| Some(job.spec.extension.parent.as_ref()?.root.job)).unwrap_or(run.job))
     }
 

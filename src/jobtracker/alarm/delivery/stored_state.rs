@@ -3,7 +3,7 @@
 
 use raftsman_domain::{AlarmTarget, Timestamp};
 use raftsman_state_machine::schema::target::TargetRow;
-use raftsman_state_machine::{BaseError, Rows, StateMachine};
+use raftsman_state_machine::{BaseError, ReadRows, Rows, StateMachine};
 
 use super::queue::Queue;
 use crate::JobTracker;

@@ -12,7 +12,7 @@ use raftsman_state_machine::schema::command::{
     ResumeQueue, RunRef, Submit, TrackerOffline, TrackerOnline,
 };
 use raftsman_state_machine::schema::level::{NEWEST, WORKFLOWS};
-use raftsman_state_machine::{Command, LogEntry};
+use raftsman_state_machine::{Command, LogEntry, ReadRows};
 
 use super::*;
 use crate::alarm::offline::OfflineMonitor;

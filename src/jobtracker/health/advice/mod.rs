@@ -10,7 +10,7 @@ mod waits;
 
 use raftsman_domain::{JobId, RunId};
 use raftsman_protocol::pb;
-use raftsman_state_machine::BaseError;
+use raftsman_state_machine::{BaseError, ReadRows};
 
 use super::{Cause, Condition, Health, Problem, ProblemCode};
 
@@ -118,7 +118,7 @@ impl Health<'_> {
             ProblemCode::NoWorkingDay => {
                 problem.spec.extension.calendar.as_ref().map(|name| Advice::for_calendar(name.as_str()))
             }
-            ProblemCode::Stale if self.rows.periodic_row(job)?.is_some_and(|row| row.active_runs == 0) => {
+            ProblemCode::Stale if self.rows.periodic(job)?.is_some_and(|row| row.active_runs == 0) => {
                 self.advice_to_trigger(job, "start a run now with")?
             }
             _ => None,

@@ -3,13 +3,13 @@
 
 use raftsman_domain::{Action as Reported, JobId, Millis, RunId, StepName, Timestamp, WarningCode};
 use raftsman_state_machine::planner::{BackfillSource, Plan, PlanEffect};
-use raftsman_state_machine::query::failures::FailureState;
-use raftsman_state_machine::query::same_work::SameWork;
+use raftsman_state_machine::rules::failures::FailureState;
 use raftsman_state_machine::schema::command::{JobOperation, JobRef, RequestKey, Retry, RetryTarget};
 use raftsman_state_machine::schema::reply::OperationReply;
 use raftsman_state_machine::schema::row::{FinalState, HistoryRow, JobRow, SkipReason};
 use raftsman_state_machine::schema::workflow::{PendingEdit, StepChoices};
-use raftsman_state_machine::{BaseError, Command, Reply, RunState};
+use raftsman_state_machine::views::same_work::SameWork;
+use raftsman_state_machine::{BaseError, Command, ReadRows, Reply, RunState};
 
 use super::{Action, Advice};
 use crate::health::Health;
@@ -29,7 +29,7 @@ impl Health<'_> {
     }
 
     pub(super) fn finished_run_advice(&self, run: RunId) -> Result<Advice, BaseError> {
-        let (Some(job), Some(view)) = (self.rows.job_row(run.job)?, self.rows.run(run)?) else {
+        let (Some(job), Some(view)) = (self.rows.job(run.job)?, self.rows.run(run)?) else {
             if self.rows.run_summary(run.job)?.is_some_and(|it| it.failing_run(run.job) == Some(run)) {
                 let introduction =
                     "the run is no longer retained; wait for the next success, or dismiss it with";

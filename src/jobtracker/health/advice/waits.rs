@@ -5,7 +5,7 @@ use raftsman_domain::shell_command::{SHELL_KIND, ScriptForm, recover_script};
 use raftsman_domain::{JobId, Kind, NodeGroup, RunId};
 use raftsman_protocol::pb::WaitReason;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
-use raftsman_state_machine::{BaseError, GateCause, GateWait};
+use raftsman_state_machine::{BaseError, GateCause, GateWait, ReadRows};
 
 use super::{Action, Advice};
 use crate::health::wait_reasons::{WaitDetail, WaitExplanation};
@@ -52,7 +52,7 @@ impl Health<'_> {
             }
             // Notifications repeat the advice, and a path can be a credential, so the prefix ends with the host.
             let is_secret = live.extension.secret_input
-                || self.rows.job_row(job).ok().flatten().is_none_or(|row| row.spec.extension.secret_payload);
+                || self.rows.job(job).ok().flatten().is_none_or(|row| row.spec.extension.secret_payload);
             let public = spec.as_ref().filter(|spec| !is_secret && !spec.extension.secret_payload);
             let request = public.and_then(|spec| HttpRequest::parse(&spec.payload).ok());
             let prefix = request.map(|request| format!("{}/", request.origin()));
@@ -136,7 +136,7 @@ impl Health<'_> {
     }
 
     pub fn advice_for_suspension(&self, job: JobId) -> Result<Advice, BaseError> {
-        Ok(if self.rows.job_row(job)?.is_some_and(|row| row.is_held()) {
+        Ok(if self.rows.job(job)?.is_some_and(|row| row.is_held()) {
             Advice::new(
                 "cancel the job if its work was done; if it was not, send any lost signals again and release it with",
                 Action::ResumeHeld(job),

@@ -6,10 +6,12 @@ use std::time::Instant;
 
 use raftsman_dispatch::{Event, Intent, Load, RoutedDemand};
 use raftsman_domain::{Action, ExecutionId, JobSpec, Kind, NodeGroup, SessionId, Timestamp};
-use raftsman_state_machine::query::next_children::NextChildren;
 use raftsman_state_machine::schema::command::{Complete, Dispatch, Reclaim, Return, RunClass};
 use raftsman_state_machine::schema::row::JobRow;
-use raftsman_state_machine::{BaseError, Command, Envelope, Indexes, LogEntry, ProcessHold, StateMachine};
+use raftsman_state_machine::views::next_children::NextChildren;
+use raftsman_state_machine::{
+    BaseError, Command, Envelope, Indexes, LogEntry, ProcessHold, ReadRows, StateMachine,
+};
 
 use super::LeaderState;
 use super::proposal::{BuiltEntry, InFlightEntry, Origin};
@@ -212,7 +214,7 @@ impl LeaderState {
         let machine = self.machine.read();
         let tables = machine.tables();
         let due = tables.indexes().due_within(at, PREDICTED_DUE_MAX, machine.feature_level());
-        due.into_iter().filter_map(|waiter| tables.job_row(waiter.job()).transpose()).collect()
+        due.into_iter().filter_map(|waiter| tables.job(waiter.job()).transpose()).collect()
     }
 
     fn dispatches(&mut self, now: Instant, jobs_max: Option<u32>) -> Vec<(Envelope, Origin)> {

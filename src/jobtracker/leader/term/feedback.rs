@@ -13,7 +13,7 @@ use raftsman_domain::{NodeGroup, RunId, Scope, Timestamp};
 use raftsman_state_machine::schema::command::{AckFeedback, FeedbackFailed, FeedbackFailure};
 use raftsman_state_machine::schema::limits::FEEDBACK_BATCH_MAX;
 use raftsman_state_machine::schema::row::FeedbackRow;
-use raftsman_state_machine::{BaseError, Command, StateMachine};
+use raftsman_state_machine::{BaseError, Command, ReadRows, StateMachine};
 use tokio::sync::oneshot;
 
 use super::LeaderState;

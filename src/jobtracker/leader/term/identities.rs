@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use raftsman_domain::{Identity, NodeGroup, SessionId};
-use raftsman_state_machine::BaseError;
+use raftsman_state_machine::{BaseError, ReadRows};
 
 use super::LeaderState;
 use super::proposal::PendingSession;
@@ -80,7 +80,7 @@ impl LeaderState {
 
     fn admission(&self, now: Instant, hello: &Hello) -> Result<Admission, BaseError> {
         let (machine, roster) = (self.machine.read(), self.dispatcher.roster());
-        let known = machine.tables().tracker_row(&hello.node_group, &hello.identity)?;
+        let known = machine.tables().tracker(&hello.node_group, &hello.identity)?;
         let rival =
             known.filter(|row| row.is_online() && row.incarnation != hello.start).map(|row| row.session);
         if let Some(holder) = rival.filter(|session| roster.is_attached(*session)) {

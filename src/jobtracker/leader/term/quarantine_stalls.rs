@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use raftsman_dispatch::Roster;
 use raftsman_domain::{NodeGroup, SessionId};
-use raftsman_state_machine::StateMachine;
 use raftsman_state_machine::schema::command::RunClass;
+use raftsman_state_machine::{ReadRows, StateMachine};
 
 use super::LeaderState;
 

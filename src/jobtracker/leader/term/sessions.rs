@@ -18,7 +18,7 @@ use raftsman_state_machine::schema::extension::OnlineExtension;
 use raftsman_state_machine::schema::reply::{CompleteReply, Push};
 use raftsman_state_machine::schema::row::{ActiveState, TrackerRow, TrackerState};
 use raftsman_state_machine::schema::stats::TrackerStats;
-use raftsman_state_machine::{BaseError, Command};
+use raftsman_state_machine::{BaseError, Command, ReadRows};
 use tokio::sync::mpsc;
 
 use super::LeaderState;
@@ -164,7 +164,7 @@ impl LeaderState {
         let Some((node_group, identity)) = machine.tables().indexes().session(session).cloned() else {
             return Ok(());
         };
-        let Some(row) = machine.tables().tracker_row(&node_group, &identity)? else { return Ok(()) };
+        let Some(row) = machine.tables().tracker(&node_group, &identity)? else { return Ok(()) };
         if row.is_online() && row.session == session {
             let (incarnation, kinds) = (row.incarnation, row.kinds.clone());
             let override_messages = machine.tables().indexes().executions_of(session).collect();
@@ -267,7 +267,7 @@ impl LeaderState {
         let up_to = samples.iter().map(|sample| sample.number).max().unwrap_or(0);
         // TaskTrackers report the concurrency that they were started with.
         let set_slots =
-            machine.tables().tracker_row(node_group, identity).ok().flatten().and_then(|row| row.slots);
+            machine.tables().tracker(node_group, identity).ok().flatten().and_then(|row| row.slots);
         let trackers = samples.into_iter().map(|sample| TrackerSample {
             minute: sample.minute,
             node_group: node_group.clone(),
@@ -315,7 +315,7 @@ impl LeaderState {
             let machine = self.machine.read();
             let tables = machine.tables();
             match tables.indexes().session(session) {
-                Some((group, identity)) => tables.tracker_row(group, identity)?,
+                Some((group, identity)) => tables.tracker(group, identity)?,
                 None => None,
             }
         };
@@ -380,7 +380,7 @@ impl LeaderState {
         let held: BTreeSet<ExecutionId> = hello.running.union(&hello.unacknowledged).copied().collect();
         send(&outbox, ToTracker::Welcome { session, term: self.term });
         let (mut traits, mut continuing) = (TrackerTraits::NONE, Vec::new());
-        if let Some(row) = machine.tables().tracker_row(&hello.node_group, &hello.identity)? {
+        if let Some(row) = machine.tables().tracker(&hello.node_group, &hello.identity)? {
             traits = row.extension.traits;
             for &(execution, run) in &row.extension.lost_executions {
                 if hello.running.contains(&execution) && machine.tables().may_continue(run, execution)? {

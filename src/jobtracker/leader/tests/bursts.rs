@@ -1,8 +1,8 @@
 //! The leader paces the ticks of a burst of occurrences, unless that could delay or skip anything else.
 
 use raftsman_domain::{GateKey, JobGate, MisfirePolicy};
-use raftsman_state_machine::LogEntry;
 use raftsman_state_machine::schema::limits::DUE_PER_ENTRY_MAX;
+use raftsman_state_machine::{LogEntry, ReadRows};
 
 use super::*;
 

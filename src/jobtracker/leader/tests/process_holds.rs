@@ -5,7 +5,7 @@ use raftsman_domain::{
 };
 use raftsman_state_machine::schema::command::{RequestKey, SetLimits, Submit};
 use raftsman_state_machine::schema::level::{NEWEST, URL_JOBS};
-use raftsman_state_machine::{Command, Tables};
+use raftsman_state_machine::{Command, ReadRows, Tables};
 use tokio::sync::mpsc::Receiver;
 use tokio::sync::oneshot;
 
@@ -244,7 +244,7 @@ fn error_of_a_run_that_is_reclaimed_too_often_says_whether_it_was_alone() {
         term.crash(&order, 1);
         term.process = 2 * process;
         term.crash(&order, 2);
-        let run = term.machine.read().tables().finished_run(RunId { job, number: 0 }).unwrap().unwrap();
+        let run = term.machine.read().tables().history_row(RunId { job, number: 0 }).unwrap().unwrap();
         let rest =
             run.error.strip_prefix("reclaimed more than 0 times").expect("the released text comes first");
         assert!(rest.contains(expected) && rest.is_empty() == expected.is_empty(), "{groups:?}: {rest}");

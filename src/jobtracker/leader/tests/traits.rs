@@ -1,9 +1,9 @@
 //! Tests what the leader and the state machine make of the traits that a TaskTracker declares.
 
 use raftsman_domain::{ExecutionId, JobSpec, Kind, RunId, TrackerTraits};
-use raftsman_state_machine::Command;
 use raftsman_state_machine::schema::command::{JobOperation, JobRef, RequestKey};
 use raftsman_state_machine::schema::row::FinalState;
+use raftsman_state_machine::{Command, ReadRows};
 use tokio::sync::mpsc;
 
 use super::{Term, job, pushed, success};
@@ -77,7 +77,7 @@ fn declarations_of_a_resumed_session_take_effect() {
     term.submit_jobs(vec![job("b")]);
     let machine = term.machine.read();
     let (run, _) = machine.tables().indexes().execution(pushed(&mut inbox)[0]).unwrap();
-    assert!(machine.tables().job_row(run.job).unwrap().unwrap().spec.extension.secret_payload);
+    assert!(machine.tables().job(run.job).unwrap().unwrap().spec.extension.secret_payload);
     assert!(machine.tables().indexes().execution(running[0]).is_some());
 }
 
@@ -94,7 +94,7 @@ fn only_a_declared_at_most_once_execution_continues_and_dismisses_its_run() {
         }
         term.receive(stream, result);
         term.commit();
-        let row = term.machine.read().tables().finished_run(run).unwrap();
+        let row = term.machine.read().tables().history_row(run).unwrap();
         let end = row.map(|row| (row.final_state, row.extension.outcome_unknown, row.extension.dismissed));
         assert_eq!(end, is_at_most_once.then_some((FinalState::Dead, true, continues)));
     }

@@ -9,12 +9,13 @@ use std::sync::Arc;
 
 use raftsman_domain::{RunId, StepName, Timestamp};
 
+use crate::ReadRows;
 use crate::apply::retry;
 use crate::lifecycle::revision::applied_work::EndedWithEdit;
 use crate::lifecycle::workflow::retry::preview;
 use crate::lifecycle::{dead_queue, end, suspension};
-use crate::query::work::step_edits::{EditedRun, StepEffect};
 use crate::retention::expire;
+use crate::rules::work::step_edits::{EditedRun, StepEffect};
 use crate::schema::command::{RequestKey, Retry, RetryFrom, RetryTarget};
 use crate::schema::level::Rule;
 use crate::schema::reply::Reply;
@@ -67,7 +68,7 @@ pub(super) fn continue_run(
         *effect > StepEffect::ChangedCleanup || preview.kept.contains(name)
     };
     let ignored = Vec::from_iter(edited.effects.iter().filter(is_ignored).map(|(name, _)| name.clone()));
-    let progress = change.workflow(edited.steps)?;
+    let progress = change.required_workflow(edited.steps)?;
     let mut reasons = Vec::from_iter(edited.doubt.map(str::to_owned));
     reasons.extend((!ignored.is_empty()).then(|| describe_ignored(run, &progress, &ignored)));
     reasons.extend(preview.risks.first().map(|(_, risk)| risk.clone()));

@@ -2,6 +2,7 @@
 
 use raftsman_domain::{JobId, RunId};
 
+use crate::ReadRows;
 use crate::apply::common::{idempotency, job_lookup};
 use crate::lifecycle::workflow::approval;
 use crate::schema::command::Cancel;

@@ -11,7 +11,7 @@ use crate::schema::level::HEALTH;
 use crate::schema::workflow::Verdict;
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
-use crate::{Command, Reply};
+use crate::{Command, ReadRows, Reply};
 
 /// Calls `apply`, unless the caller may not make this command.
 pub(in crate::apply) fn around(

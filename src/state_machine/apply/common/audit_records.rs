@@ -3,7 +3,8 @@
 use raftsman_domain::{Actor, JobId, JobSpec, NodeGroup, Principal};
 
 use super::bulk_audit;
-use crate::query::references::Declaration;
+use crate::ReadRows;
+use crate::rules::references::Declaration;
 use crate::schema::audit::{
     AuditEvent, AuditRow, AuditedJob, AuditedLimitChange, GroupAuditEvent, JobAuditEvent,
     TaskTrackerAuditEvent, TokenAuditEvent,
@@ -311,7 +312,7 @@ pub(super) fn append(change: &mut Change<'_>, row: AuditRow) {
 fn resolve_job(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
     match job {
         JobRef::Id(id) => Ok(Some(*id)),
-        JobRef::Key(group, task) => change.task_key(group, task),
+        JobRef::Key(group, task) => change.find_job(group, task),
     }
 }
 

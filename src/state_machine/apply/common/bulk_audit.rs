@@ -6,6 +6,7 @@
 use raftsman_domain::RequestId;
 
 use super::audit_records::append;
+use crate::ReadRows;
 use crate::schema::audit::{AuditEvent, AuditRow, BulkSummary};
 use crate::schema::command::Fingerprint;
 use crate::schema::key::Key;

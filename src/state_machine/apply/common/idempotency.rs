@@ -6,6 +6,7 @@
 
 use raftsman_domain::{ClientId, Millis, Timestamp};
 
+use crate::ReadRows;
 use crate::schema::command::{Fingerprint, RequestKey};
 use crate::schema::key::Key;
 use crate::schema::limits::CLIENT_WINDOW;

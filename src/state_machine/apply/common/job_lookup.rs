@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, RunId};
 
-use crate::query::job_view::run_before_skips;
-use crate::query::resolution::Purpose;
+use crate::ReadRows;
+use crate::rules::job_view::run_before_skips;
+use crate::rules::run_target::Purpose;
 use crate::schema::command::{JobOperation, JobRef};
 use crate::schema::key::Key;
 use crate::schema::level::COMPOSITION;
@@ -23,7 +24,7 @@ pub(in crate::apply) type JobLookup = Result<(JobId, Arc<JobRow>), StoredReply>;
 pub(in crate::apply) fn find(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
     match job {
         JobRef::Id(job) => Ok(Some(*job)),
-        JobRef::Key(group, task) => change.task_key(group, task),
+        JobRef::Key(group, task) => change.find_job(group, task),
     }
 }
 

@@ -3,6 +3,7 @@
 use raftsman_domain::RunId;
 
 use super::{job_lookup, planned_run};
+use crate::ReadRows;
 use crate::apply::trigger;
 use crate::schema::command::{Command, Precondition, Retry, RetryTarget, Trigger};
 use crate::schema::reply::{Rejection, Reply};

@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, Kind, NodeGroup, OnConflict, Step, TaskId};
 
-use crate::query::job_set::{StoredJob, applied_job};
+use crate::rules::job_set::{StoredJob, applied_job};
 use crate::schema::command::{JobRef, Update};
 use crate::schema::command_table::commands_with;
 use crate::schema::guard::Guard;
 use crate::schema::level::COMPOSITION;
 use crate::schema::reply::Rejection;
 use crate::tables::base_store::BaseError;
-use crate::{Command, JobState, Rows};
+use crate::{Command, JobState, ReadRows, Rows};
 
 impl Guard {
     /// Checks the node groups and kinds that the command itself names. The result does not depend on any state.
@@ -147,9 +147,9 @@ impl Guard {
         job: &JobRef,
         check_job: impl FnOnce(&JobSpec) -> Result<Option<Rejection>, BaseError>,
     ) -> Result<Option<Rejection>, BaseError> {
-        let row = resolve(rows, job)?.map(|id| rows.job_row(id)).transpose()?.flatten();
+        let row = resolve(rows, job)?.map(|id| rows.job(id)).transpose()?.flatten();
         let parent = row.as_ref().and_then(|row| row.spec.extension.parent.as_ref());
-        let root = parent.map(|parent| rows.job_row(parent.root.job)).transpose()?.flatten();
+        let root = parent.map(|parent| rows.job(parent.root.job)).transpose()?.flatten();
         let has_root = root.is_none_or(|root| self.scope.has_job(&root.spec));
         match row.filter(|row| has_root && self.scope.has_job(&row.spec)) {
             Some(row) => check_job(row.spec.as_ref()),
@@ -268,7 +268,7 @@ fn jobs_reached_by(
     group: &NodeGroup,
     task: &TaskId,
 ) -> Result<Vec<Arc<JobSpec>>, BaseError> {
-    let last = rows.find_job(group, task)?.map(|id| rows.job_row(id)).transpose()?.flatten();
+    let last = rows.find_job(group, task)?.map(|id| rows.job(id)).transpose()?.flatten();
     let member = applied_job(rows, group, task)?.filter(StoredJob::is_active).map(|job| job.row);
     Ok(last.into_iter().chain(member).map(|row| Arc::clone(&row.spec)).collect())
 }
@@ -300,7 +300,7 @@ fn check_holder(
     is_forbidden: impl Fn(&JobSpec) -> bool,
 ) -> Result<Option<Rejection>, BaseError> {
     let Some(id) = rows.find_job(group, task)? else { return Ok(None) };
-    if !rows.job_row(id)?.is_some_and(|row| is_forbidden(row.spec.as_ref())) {
+    if !rows.job(id)?.is_some_and(|row| is_forbidden(row.spec.as_ref())) {
         return Ok(None);
     }
     let is_active = rows.job_view(id)?.is_some_and(|view| !matches!(view.state, JobState::Ended(_)));

@@ -2,6 +2,7 @@
 
 use raftsman_domain::ExecutionId;
 
+use crate::ReadRows;
 use crate::apply::common::idempotency;
 use crate::lifecycle::workflow::halt;
 use crate::schema::command::Terminate;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, RunId, Timestamp};
 
+use crate::ReadRows;
 use crate::schema::level::Rule;
 use crate::schema::row::JobRow;
 

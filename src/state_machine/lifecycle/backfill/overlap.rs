@@ -5,7 +5,8 @@ use std::ops::Range;
 use raftsman_domain::{JobId, JobSpec, Millis, RunId, Timestamp};
 
 use super::repair::source_of;
-use crate::query::backfills::{missing_times, named_source, shares_scope};
+use crate::ReadRows;
+use crate::rules::backfills::{missing_times, named_source, shares_scope};
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
 use crate::schema::row::{FinalState, HistoryRow, JobRow, Row};

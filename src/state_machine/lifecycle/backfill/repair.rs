@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, Millis, RunId, Timestamp};
 
+use crate::ReadRows;
 use crate::lifecycle::{dead_queue, job_alarms, run_summary};
-use crate::query::backfills::{
+use crate::rules::backfills::{
     BackfillChildren, has_backfill_name, missing_times, named_source, shares_scope,
 };
 use crate::schema::extension::ActiveRunExtension;
@@ -217,7 +218,7 @@ fn repairable(change: &Change<'_>, run: RunId) -> Result<Option<Arc<HistoryRow>>
 /// could not be released from the dead-run table.
 fn repairable_backfill(change: &Change<'_>, run: RunId) -> Result<Option<Arc<HistoryRow>>, BaseError> {
     let is_new = Rule::RepairedBackfillsAreClosed.applies_at(change.feature_level())
-        && change.rows_before().finished_run(run)?.is_none();
+        && change.rows_before().history_row(run)?.is_none();
     if is_new { Ok(None) } else { repairable(change, run) }
 }
 

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec};
 
+use crate::ReadRows;
 use crate::lifecycle::revision_history;
-use crate::query::backfills::{backfill_job, named_source, origin, shares_scope};
+use crate::rules::backfills::{backfill_job, named_source, origin, shares_scope};
 use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::Rejection;
 use crate::schema::row::{JobRow, LoggedOperation, Requester};

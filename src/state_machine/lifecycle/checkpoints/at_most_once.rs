@@ -2,6 +2,7 @@
 
 use raftsman_domain::{Action, RunId};
 
+use crate::ReadRows;
 use crate::lifecycle::end::RunEnd;
 use crate::schema::command::ReclaimReason;
 use crate::schema::level::Rule;

@@ -2,7 +2,8 @@
 
 use raftsman_domain::{JobSpec, RunId, StepName};
 
-use crate::query::work::has_same_input;
+use crate::ReadRows;
+use crate::rules::work::has_same_input;
 use crate::schema::workflow::{StepChoices, WorkflowId};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;

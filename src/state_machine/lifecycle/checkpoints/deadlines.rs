@@ -7,6 +7,7 @@ use std::sync::Arc;
 use raftsman_domain::RunId;
 
 use super::{store, waits};
+use crate::ReadRows;
 use crate::schema::checkpoint::CheckpointKind;
 use crate::schema::level::Rule;
 use crate::schema::row::{ActiveRun, ActiveState, Row};

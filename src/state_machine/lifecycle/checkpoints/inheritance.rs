@@ -3,6 +3,7 @@
 use raftsman_domain::{RunId, StepName};
 
 use super::{Checked, store};
+use crate::ReadRows;
 use crate::lifecycle::workflow::retry::needless_retry;
 use crate::schema::checkpoint::{StoreId, StoreRow};
 use crate::schema::row::{ActiveRun, HistoryRow};
@@ -30,7 +31,7 @@ pub(crate) fn plan(
         && change.tree_owned_by(owner)?.is_none()
     {
         let id = change.history_row(owner)?.and_then(|row| row.extension.store);
-        return Ok(Err(match id.map(|id| store::counters(change, id)).transpose()?.flatten() {
+        return Ok(Err(match id.map(|id| change.store(id)).transpose()?.flatten() {
             Some(row) => {
                 let ending =
                     needless_retry(change, row.run)?.unwrap_or("; retry that run, or add `--from-start`");
@@ -81,7 +82,7 @@ pub(crate) fn attach(
     (run, live): (RunId, &mut ActiveRun),
     id: StoreId,
 ) -> Result<(), BaseError> {
-    let Some(row) = store::counters(change, id)? else { return Ok(()) };
+    let Some(row) = change.store(id)? else { return Ok(()) };
     (live.extension.store, live.extension.has_checkpoints) = (Some(id), row.names > 0);
     store::put_counters(change, id, StoreRow { run, ..row })
 }
@@ -98,7 +99,7 @@ pub(crate) fn give_back(
         return Ok(());
     };
     let run = RunId { number, ..retry };
-    let (Some(_), Some(row)) = (change.history_row(run)?, store::counters(change, id)?) else {
+    let (Some(_), Some(row)) = (change.history_row(run)?, change.store(id)?) else {
         return Ok(());
     };
     live.extension.store = None;

@@ -6,11 +6,11 @@
 use raftsman_domain::{ExecutionId, RunId, SessionId};
 
 use super::at_most_once;
-use crate::JobState;
 use crate::schema::row::{FinalState, HistoryRow};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 use crate::tables::transaction::Change;
+use crate::{JobState, ReadRows};
 
 /// Returns the at-most-once executions of a session that is about to end.
 pub(crate) fn of_session(
@@ -49,7 +49,7 @@ impl Rows<'_> {
     pub fn may_continue(&self, run: RunId, execution: ExecutionId) -> Result<bool, BaseError> {
         let is_wanted =
             self.job_view(run.job)?.is_some_and(|job| job.state != JobState::Ended(FinalState::Cancelled));
-        Ok(is_wanted && self.finished_run(run)?.is_some_and(|row| died_with(&row, execution)))
+        Ok(is_wanted && self.history_row(run)?.is_some_and(|row| died_with(&row, execution)))
     }
 }
 

@@ -4,6 +4,7 @@
 use raftsman_domain::{JobId, RunId};
 
 use super::store;
+use crate::ReadRows;
 use crate::lifecycle::end::{self, Initiator, RunEnd};
 use crate::lifecycle::workflow::{advance, control};
 use crate::lifecycle::{stop, suspension};

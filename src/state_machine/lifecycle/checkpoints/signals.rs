@@ -3,6 +3,7 @@
 use raftsman_domain::{JobId, Position, RunId};
 
 use super::{Checked, deadlines, store, waits};
+use crate::ReadRows;
 use crate::schema::checkpoint::{SignalRow, StoreId};
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;

@@ -7,6 +7,7 @@ use raftsman_domain::checkpoint::limits::{NAMES_MAX, RUN_BYTES_MAX, UNREAD_SIGNA
 use raftsman_domain::workflow::limits::TREE_BYTES_MAX;
 
 use super::Checked;
+use crate::ReadRows;
 use crate::schema::checkpoint::{CheckpointRow, SignalRow, StoreId, StoreRow};
 use crate::schema::key::Key;
 use crate::schema::row::{ActiveRun, Row};
@@ -33,10 +34,6 @@ pub(crate) fn id_of(change: &mut Change<'_>, run: RunId, live: &ActiveRun) -> St
     })
 }
 
-pub(crate) fn counters(change: &Change<'_>, id: StoreId) -> Result<Option<StoreRow>, BaseError> {
-    Ok(if let Some(Row::Store(row)) = change.get(&id.key())? { Some(*row) } else { None })
-}
-
 pub(crate) fn put_counters(change: &mut Change<'_>, id: StoreId, row: StoreRow) -> Result<(), BaseError> {
     change.put_untyped(id.key(), Row::Store(Box::new(row)))
 }
@@ -60,7 +57,7 @@ pub(crate) fn put_checkpoint(
 ) -> Checked<Arc<CheckpointRow>> {
     let old = checkpoint(change, live, &new.name)?;
     let id = id_of(change, run, live);
-    let before = counters(change, id)?.unwrap_or_default();
+    let before = change.store(id)?.unwrap_or_default();
     if old.is_none() && before.names >= NAMES_MAX {
         return Ok(Err(format!(
             "the run already has the maximum of {NAMES_MAX} checkpoints; keep a cursor instead of one for each item"
@@ -81,7 +78,7 @@ pub(crate) fn put_checkpoint(
     change.release_tree_bytes(id.tree, old_bytes.saturating_sub(new.bytes()))?;
     change.reserve_tree_bytes(id.tree, new.bytes().saturating_sub(old_bytes))?;
     let names = before.names + u32::from(old.is_none());
-    let row = StoreRow { run, names, bytes: run_bytes, ..counters(change, id)?.unwrap_or_default() };
+    let row = StoreRow { run, names, bytes: run_bytes, ..change.store(id)?.unwrap_or_default() };
     put_counters(change, id, row)?;
     new.number = old.as_ref().map_or(before.names, |old| old.number);
     // Saving the same cursor again is no progress, so a job that always crashes after it is still quarantined.
@@ -96,7 +93,7 @@ pub(crate) fn put_checkpoint(
 
 pub(crate) fn remove_checkpoint(change: &mut Change<'_>, id: StoreId, name: &str) -> Result<(), BaseError> {
     let key = id.checkpoint_key(name);
-    let (Some(Row::Checkpoint(old)), Some(row)) = (change.get(&key)?, counters(change, id)?) else {
+    let (Some(Row::Checkpoint(old)), Some(row)) = (change.get(&key)?, change.store(id)?) else {
         return Ok(());
     };
     change.delete(key)?;
@@ -109,7 +106,7 @@ pub(crate) fn push_signal(
     (run, id): (RunId, StoreId),
     signal: SignalRow,
 ) -> Checked<()> {
-    let mut row = counters(change, id)?.unwrap_or(StoreRow { run, ..StoreRow::default() });
+    let mut row = change.store(id)?.unwrap_or(StoreRow { run, ..StoreRow::default() });
     if row.unread_signals >= UNREAD_SIGNALS_MAX {
         return Ok(Err(format!(
             "it already has the maximum of {UNREAD_SIGNALS_MAX} unread signals; send this one after it has received some"
@@ -130,7 +127,7 @@ pub(crate) fn oldest_signal(
     id: StoreId,
     name: &str,
 ) -> Result<Option<Unread>, BaseError> {
-    if counters(change, id)?.is_none_or(|row| row.unread_signals == 0) {
+    if change.store(id)?.is_none_or(|row| row.unread_signals == 0) {
         return Ok(None);
     }
     let (from, to) = (id.signal_key(name, 0), id.signal_key(name, u32::MAX));
@@ -142,7 +139,7 @@ pub(crate) fn oldest_signal(
 }
 
 pub(super) fn unread_signals(change: &Change<'_>, id: StoreId) -> Result<Vec<Arc<SignalRow>>, BaseError> {
-    if counters(change, id)?.is_none_or(|row| row.unread_signals == 0) {
+    if change.store(id)?.is_none_or(|row| row.unread_signals == 0) {
         return Ok(Vec::new());
     }
     let key = |bound| Key::Tree(id.tree, TreePart::Signal(id.node, bound, bound));
@@ -151,7 +148,7 @@ pub(super) fn unread_signals(change: &Change<'_>, id: StoreId) -> Result<Vec<Arc
 }
 
 fn remove_signal(change: &mut Change<'_>, unread: Unread) -> Result<(), BaseError> {
-    let Some(mut row) = counters(change, unread.store)? else { return Ok(()) };
+    let Some(mut row) = change.store(unread.store)? else { return Ok(()) };
     (row.unread_signals, row.bytes) = (row.unread_signals - 1, row.bytes - unread.signal.bytes());
     change.delete(unread.key)?;
     change.release_tree_bytes(unread.store.tree, unread.signal.bytes())?;

@@ -8,6 +8,7 @@ use raftsman_domain::{Action, JobId, JobSpec, RunFailure, RunFailureCause, RunId
 
 use super::end::Initiator;
 use super::{active, revision, start, stop};
+use crate::ReadRows;
 use crate::schema::command::ReclaimReason;
 use crate::schema::level::Rule;
 use crate::schema::row::{
@@ -47,7 +48,7 @@ pub(super) fn on_run_ended(
     }
     let spec = revision::effective_spec(change, run, live)?;
     let halt = match live.parent_state().and(live.extension.workflow) {
-        Some(id) => change.workflow(id)?.halt.clone(),
+        Some(id) => change.required_workflow(id)?.halt.clone(),
         None => None,
     };
     let is_restore =

@@ -6,6 +6,7 @@ use raftsman_domain::{Breaker, GateHold, GateLimits, JobId, JobSpec, RunId, Time
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::edit_key;
+use crate::ReadRows;
 use crate::lifecycle::run_summary::{excerpt, without_colours};
 use crate::schema::alarm::AlarmRow;
 use crate::schema::breaker::{self, ClassCounts, Failure, KeyBreaker, ProbeClass};

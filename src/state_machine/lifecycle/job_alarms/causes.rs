@@ -6,7 +6,8 @@
 use raftsman_domain::{AlarmRule, AlarmSubject, ErrorOrigin, RunId, Timestamp};
 
 use super::Failure;
-use crate::query::failures::{self, FailureState, cause_key, error_cause};
+use crate::ReadRows;
+use crate::rules::failures::{self, FailureState, cause_key, error_cause};
 use crate::schema::alarm::AlarmRow;
 use crate::schema::job_alarm::{AlarmCause, AlarmJob};
 use crate::tables::base_store::BaseError;
@@ -104,5 +105,5 @@ fn was_handled(change: &Change<'_>, last: RunId, new: &AlarmJob) -> Result<bool,
 
 fn is_closed(change: &Change<'_>, run: RunId) -> Result<bool, BaseError> {
     let Some((row, job)) = change.history_row(run)?.zip(change.job(run.job)?) else { return Ok(true) };
-    Ok(failures::state(&|key| change.get(key), run, &row, &job.spec)? == FailureState::Closed)
+    Ok(failures::state(change, run, &row, &job.spec)? == FailureState::Closed)
 }

@@ -5,6 +5,7 @@
 
 use raftsman_domain::{JobSpec, RunId};
 
+use crate::ReadRows;
 use crate::lifecycle::dead_queue;
 use crate::schema::level::Rule;
 use crate::schema::row::{FinalState, HistoryRow};

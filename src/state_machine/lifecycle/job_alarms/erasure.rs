@@ -9,9 +9,10 @@ use std::sync::Arc;
 use raftsman_domain::{AlarmRule, JobId, NodeGroup};
 
 use super::rows::one_line;
+use crate::ReadRows;
 use crate::lifecycle::gates::breakers;
 use crate::lifecycle::run_summary::{excerpt, without_colours};
-use crate::query::failures::described_cause;
+use crate::rules::failures::described_cause;
 use crate::schema::alarm::{AlarmReading, AlarmRow};
 use crate::schema::alarm_delivery::Incident;
 use crate::schema::job_alarm::{AlarmJob, LAST_ERROR};

@@ -3,8 +3,9 @@
 use raftsman_domain::{JobSpec, RunId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::ReadRows;
 use crate::lifecycle::run_summary::RunResult;
-use crate::query::failures::{self, FailureState};
+use crate::rules::failures::{self, FailureState};
 use crate::schema::level::Rule;
 use crate::schema::row::HistoryRow;
 use crate::schema::run_summary::RunSummaryRow;
@@ -65,7 +66,7 @@ fn close(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
 
 fn is_closed(change: &Change<'_>, run: RunId, spec: &JobSpec) -> Result<bool, BaseError> {
     let Some(row) = change.history_row(run)? else { return Ok(true) };
-    Ok(failures::state(&|key| change.get(key), run, &row, spec)? == FailureState::Closed)
+    Ok(failures::state(change, run, &row, spec)? == FailureState::Closed)
 }
 
 fn input_hash(history: &HistoryRow) -> u64 {

@@ -15,7 +15,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::rows::{self, OTHER_ERRORS};
 use super::{Failure, causes};
-use crate::query::failures::{error_cause, without_numbers};
+use crate::ReadRows;
+use crate::rules::failures::{error_cause, without_numbers};
 use crate::schema::alarm::AlarmRow;
 use crate::schema::job_alarm::AlarmJob;
 use crate::schema::key::Key;

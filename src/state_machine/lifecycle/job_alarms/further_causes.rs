@@ -6,7 +6,8 @@
 use raftsman_domain::{AlarmRule, AlarmSubject, JobId, JobSpec};
 
 use super::{Failure, failure_group, reading, rows};
-use crate::query::failures::{self, FailureState, error_cause};
+use crate::ReadRows;
+use crate::rules::failures::{self, FailureState, error_cause};
 use crate::schema::alarm::AlarmRow;
 use crate::schema::job_alarm::AlarmJob;
 use crate::schema::level::Rule;
@@ -68,7 +69,7 @@ pub(super) fn end_closed(
     for (subject, alarm) in raised(change, (id, spec))? {
         if let Some(run) = alarm.extension.job.as_ref().and_then(|job| job.run)
             && let Some(row) = change.history_row(run)?
-            && failures::state(&|key| change.get(key), run, &row, spec)? == FailureState::Closed
+            && failures::state(change, run, &row, spec)? == FailureState::Closed
         {
             super::recover_alarm(change, (id, spec), &subject, why)?;
         }

@@ -3,7 +3,7 @@
 use raftsman_domain::{RunId, When};
 
 use crate::lifecycle::gates;
-use crate::query::failures::has_failed_by_decision;
+use crate::rules::failures::has_failed_by_decision;
 use crate::schema::level::Rule;
 use crate::schema::row::{ActiveRun, FinalState};
 use crate::schema::workflow::{Halt, StepState};
@@ -39,13 +39,13 @@ impl Intent {
         // A retry has taken over the failure of its original.
         let mut had_failed = live.extension.resolves.is_some();
         if let Some(id) = live.parent_state().and(live.extension.workflow) {
-            let (definition, workflow) = (change.definition(id)?, change.workflow(id)?);
+            let (definition, workflow) = (change.required_definition(id)?, change.required_workflow(id)?);
             if live.stop.is_none() && matches!(workflow.halt, Some(Halt::Timeout | Halt::Restore)) {
                 return Ok(Intent::Unintended);
             }
             let steps = definition.steps.iter().zip(&workflow.steps);
             for (step, row) in steps.filter(|(_, row)| row.state == StepState::Failed) {
-                if has_failed_by_decision(&|key| change.get(key), id, row)? {
+                if has_failed_by_decision(change, id, row)? {
                     is_decided = true;
                 } else if live.stop.is_none() || step.when != When::Success {
                     // Whoever terminates a run cannot know that its cleanup is going to fail.

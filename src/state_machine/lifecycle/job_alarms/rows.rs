@@ -7,9 +7,10 @@
 use raftsman_domain::{AlarmId, AlarmRule, AlarmSubject, Millis, Position};
 
 use super::{Failure, causes};
+use crate::ReadRows;
 use crate::lifecycle::alarm_queue;
 use crate::lifecycle::run_summary::excerpt;
-use crate::query::failures::described_cause;
+use crate::rules::failures::described_cause;
 use crate::schema::alarm::{AlarmReading, AlarmRow};
 use crate::schema::job_alarm::AlarmJob;
 use crate::schema::key::Key;

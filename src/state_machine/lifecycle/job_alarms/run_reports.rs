@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use raftsman_domain::{AlarmTarget, JobSpec, Position, ReportOn, RunId};
 
+use crate::ReadRows;
 use crate::schema::job_alarm::AlarmJob;
 use crate::schema::key::Key;
 use crate::schema::level::Rule;

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, RunId, Step, Timestamp, When, Workflow};
 
-use crate::query::work::{has_other_steps, is_same_apart_from_steps, is_same_work};
+use crate::ReadRows;
+use crate::rules::work::{has_other_steps, is_same_apart_from_steps, is_same_work};
 use crate::schema::job_set::SetMemberRow;
 use crate::schema::key::Key;
 use crate::schema::level::Rule;

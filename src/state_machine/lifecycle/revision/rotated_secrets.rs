@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec, RunId, SecretParams};
 
-use crate::query::backfills::{backfill_job, named_source};
-use crate::query::work::changed_work;
-use crate::schema::key::Key;
+use crate::ReadRows;
+use crate::rules::backfills::{backfill_job, named_source};
+use crate::rules::work::changed_work;
 use crate::schema::level::Rule;
-use crate::schema::row::{ActiveRun, Row};
+use crate::schema::row::ActiveRun;
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 use crate::tables::transaction::Change;
@@ -86,20 +86,20 @@ impl Rows<'_> {
 
     /// Returns the specification with which a workflow run started, and the newest one. A backfill follows its periodic job.
     fn started_and_newest_spec(&self, run: RunId) -> Result<Option<[Arc<JobSpec>; 2]>, BaseError> {
-        let (Some(root), Some(job)) = (self.active_run(run)?, self.job_row(run.job)?) else {
+        let (Some(root), Some(job)) = (self.active_run(run)?, self.job(run.job)?) else {
             return Ok(None);
         };
         let used = root.extension.input_revision.unwrap_or(root.revision);
         let started = if used == job.revision {
             Arc::clone(&job.spec)
-        } else if let Some(Row::OldSpec(old)) = self.get(&Key::OldSpec(run.job, used))? {
+        } else if let Some(old) = self.old_spec(run.job, used)? {
             Arc::clone(&old.spec)
         } else {
             return Ok(None);
         };
         // A run with its own input does other work than the periodic job, and must not receive that job's secrets.
         if let Some(source) = named_source(&job.spec).filter(|_| root.extension.overrides.is_none())
-            && let Some(source) = self.job_row(source)?
+            && let Some(source) = self.job(source)?
             && source.revision > 1
             && source.updated >= job.updated
             && let Some(step) =

@@ -2,7 +2,7 @@
 
 use raftsman_domain::{JobSpec, Timestamp};
 
-use crate::query::work::position::next_at;
+use crate::rules::work::position::next_at;
 use crate::tables::row_reader::Rows;
 use crate::tables::transaction::Change;
 

@@ -9,6 +9,7 @@
 use raftsman_domain::{JobId, RunId};
 
 use super::resubmission;
+use crate::ReadRows;
 use crate::lifecycle::gates;
 use crate::lifecycle::workflow::control;
 use crate::schema::effect::Effect;

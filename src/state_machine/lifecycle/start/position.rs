@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use raftsman_domain::{JobId, JobSpec};
 
+use crate::ReadRows;
 use crate::lifecycle::end;
-use crate::query::work::position::{repeat_of, time_after, unbounded_work};
+use crate::rules::work::position::{repeat_of, time_after, unbounded_work};
 use crate::schema::level::Rule;
 use crate::schema::position::{FinalPosition, SchedulePosition};
 use crate::schema::row::{PeriodicRow, Recurrence};

@@ -6,6 +6,7 @@
 
 use raftsman_domain::{JobId, JobSpec, RunId, Timestamp};
 
+use crate::ReadRows;
 use crate::index::yielded_keys::YieldedKey;
 use crate::schema::effect::Effect;
 use crate::schema::level::Rule;
@@ -51,7 +52,7 @@ pub(crate) fn admit(change: &mut Change<'_>, run: RunId, live: &ActiveRun) -> Re
 
 /// Ends the waits under a key, because a run that had yielded it has ended.
 pub(crate) fn on_run_ended(change: &mut Change<'_>, (group, task): &YieldedKey) -> Result<(), BaseError> {
-    let Some(holder) = change.task_key(group, task)? else { return Ok(()) };
+    let Some(holder) = change.find_job(group, task)? else { return Ok(()) };
     for (run, live) in change.active_runs(holder)? {
         if live.extension.awaited_run.is_some() {
             let mut live = ActiveRun::clone(&live);

@@ -5,6 +5,7 @@
 
 use raftsman_domain::{JobSpec, RunId, Timestamp};
 
+use crate::ReadRows;
 use crate::lifecycle::workflow::control;
 use crate::schema::level::Rule;
 use crate::schema::row::ActiveRun;
@@ -23,7 +24,7 @@ pub(crate) fn of_children(change: &Change<'_>, spec: &JobSpec, live: &ActiveRun)
 #[inline]
 pub(crate) fn on_dispatch(change: &mut Change<'_>, live: &ActiveRun) -> Result<(), BaseError> {
     let Some(link) = live.start_by.and(live.extension.child.as_ref()) else { return Ok(()) };
-    let row = change.workflow(link.workflow)?;
+    let row = change.required_workflow(link.workflow)?;
     if row.extension.start_by.is_some()
         && let Some(parent) = change.active_run(link.parent)?
     {
@@ -44,6 +45,6 @@ pub(crate) fn lifted(
     let Some(link) = live.may_start_by().and(live.extension.child.as_ref()) else { return Ok(None) };
     let is_lifted = Rule::ShardsObeyStartDeadline.applies_at(change.feature_level())
         && change.spec_of(run.job, live.revision)?.start_deadline.is_none()
-        && change.workflow(link.workflow)?.extension.start_by.is_none();
+        && change.required_workflow(link.workflow)?.extension.start_by.is_none();
     Ok(is_lifted.then(|| ActiveRun { start_by: None, ..live.clone() }))
 }

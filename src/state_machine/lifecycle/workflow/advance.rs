@@ -9,9 +9,10 @@ use super::begin;
 use super::budget::{Budget, STEPS_PER_ROW};
 use super::control::{self, Control};
 use super::steps::Progress;
+use crate::ReadRows;
 use crate::lifecycle::end::RunEnd;
 use crate::lifecycle::revision::applied_work::EndedWithEdit;
-use crate::query::step_output::result_position;
+use crate::rules::step_output::result_position;
 use crate::schema::level::HEALTH;
 use crate::schema::row::{ActiveRun, ActiveState, FinalState, StopReason};
 use crate::schema::workflow::{Halt, ParentState, StepState, WorkflowId, WorkflowRow};
@@ -42,7 +43,8 @@ pub(crate) fn take_turn(
 pub(crate) fn stop_for_restore(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
     let Some(live) = change.active_run(run)?.filter(|live| live.stop.is_none()) else { return Ok(()) };
     let Some(id) = live.extension.workflow else { return Ok(()) };
-    let row = WorkflowRow { halt: Some(Halt::Restore), ..WorkflowRow::clone(&*change.workflow(id)?) };
+    let row =
+        WorkflowRow { halt: Some(Halt::Restore), ..WorkflowRow::clone(&*change.required_workflow(id)?) };
     change.put_workflow(id, row)?;
     control::store(change, run, ActiveRun { stop: Some(StopReason::Terminate), ..ActiveRun::clone(&live) })
 }
@@ -53,9 +55,9 @@ fn continue_parent(
     (id, mut state): (WorkflowId, ParentState),
     budget: &mut Budget,
 ) -> Result<Option<EndedWithEdit>, BaseError> {
-    let definition = change.definition(id)?;
+    let definition = change.required_definition(id)?;
     let control = control::of(change, run)?;
-    let mut row = change.workflow(id)?;
+    let mut row = change.required_workflow(id)?;
     let is_timed_out = state.deadline.take_if(|deadline| *deadline <= change.now()).is_some();
     if row.halt.is_none()
         && control != Control::Stop
@@ -69,7 +71,7 @@ fn continue_parent(
         let halted = halted_slots(&definition, &row);
         state.propagate_after = control::propagate(change, (run, after), (control, &halted), budget)?;
         // Cancelled children have updated the counters.
-        row = change.workflow(id)?;
+        row = change.required_workflow(id)?;
     }
     let mut progress =
         Progress { run, live, id, definition: &definition, control, row: WorkflowRow::clone(&row) };
@@ -152,7 +154,12 @@ fn workflow_result(
     match result_position(definition, row).map(|position| (&definition.steps[position], &row.steps[position]))
     {
         Some((step, row)) if step.has_one_child() && row.state == StepState::Succeeded && row.created > 0 => {
-            Ok(change.child(id, row.slot, 0)?.end.as_ref().map(|end| end.result.clone()).unwrap_or_default())
+            Ok(change
+                .required_child(id, row.slot, 0)?
+                .end
+                .as_ref()
+                .map(|end| end.result.clone())
+                .unwrap_or_default())
         }
         Some(_) | None => Ok(Bytes::new()),
     }

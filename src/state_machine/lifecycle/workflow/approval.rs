@@ -5,6 +5,7 @@ use raftsman_domain::{JobSpec, RunId, Timestamp};
 
 use super::control;
 use super::replacement::{self, REPLACED};
+use crate::ReadRows;
 use crate::lifecycle::end::{self, RunEnd};
 use crate::schema::level::COMPOSITION;
 use crate::schema::reply::Rejection;

@@ -9,6 +9,7 @@ use raftsman_domain::{Children, JobSpec, RunId, Step, StepName, Workflow};
 
 use super::reapproval::{done_work, with_successors};
 use super::retry::Carry;
+use crate::ReadRows;
 use crate::schema::reply::Rejection;
 use crate::schema::row::ActiveRun;
 use crate::schema::workflow::{ChildLink, StepState, WorkflowRow};
@@ -36,7 +37,8 @@ pub(crate) fn check_child(
     operation: ChildOperation,
 ) -> Result<Option<Rejection>, BaseError> {
     let Some(link) = &live.extension.child else { return Ok(None) };
-    let (definition, row) = (change.definition(link.workflow)?, change.workflow(link.workflow)?);
+    let (definition, row) =
+        (change.required_definition(link.workflow)?, change.required_workflow(link.workflow)?);
     let mut steps = definition.steps.iter().zip(&row.steps);
     let Some((step, _)) = steps.find(|(_, row)| row.slot == link.slot) else { return Ok(None) };
     // The child of a backfill is a whole run of the backfilled job.
@@ -65,7 +67,8 @@ pub(crate) fn check_child(
 fn check_dependencies(change: &Change<'_>, link: &ChildLink) -> Result<Option<Rejection>, BaseError> {
     let mut next = Some(link.clone());
     while let Some(link) = next {
-        let (definition, row) = (change.definition(link.workflow)?, change.workflow(link.workflow)?);
+        let (definition, row) =
+            (change.required_definition(link.workflow)?, change.required_workflow(link.workflow)?);
         if let Some(position) = row.steps.iter().position(|step| step.slot == link.slot) {
             let before = predecessors_of(&definition, position).into_iter();
             let restrictions = before.flat_map(|step| declared(step).chain(returned(step, &row)));
@@ -112,7 +115,7 @@ fn check_contents(
         return Ok(Some(rejection));
     }
     let Some(id) = live.extension.workflow else { return Ok(None) };
-    let (definition, row) = (change.definition(id)?, change.workflow(id)?);
+    let (definition, row) = (change.required_definition(id)?, change.required_workflow(id)?);
     // A child that has not started is going to resume its unsuccessful steps.
     let is_over = |state: StepState| if has_started { state.has_ended() } else { state.is_success() };
     let open = definition.steps.iter().zip(&row.steps).filter(|(_, row)| !is_over(row.state));
@@ -176,7 +179,7 @@ pub(super) fn note_returned(
     let Some(first) = lists.first() else { return Ok(()) };
     let mut next = link.cloned();
     while let Some(link) = next {
-        let mut row = WorkflowRow::clone(&*change.workflow(link.workflow)?);
+        let mut row = WorkflowRow::clone(&*change.required_workflow(link.workflow)?);
         let common = row.extension.returned_approvers.entry(link.slot).or_insert_with(|| first.to_vec());
         common.retain(|name| lists.iter().all(|list| list.contains(name)));
         change.put_workflow(link.workflow, row)?;

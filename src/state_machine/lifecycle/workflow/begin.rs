@@ -43,14 +43,14 @@ pub(super) fn from_ready(
     waits::clear(change, run, &mut live)?;
     let (mut choices, mut scope) = (StepChoices::default(), RetryScope::Failures);
     if let Some(link) = live.extension.child.as_ref().filter(|_| live.extension.workflow.is_some()) {
-        scope = change.workflow(link.workflow)?.extension.retry_scope;
+        scope = change.required_workflow(link.workflow)?.extension.retry_scope;
     }
     if let Some(resumption) = live.extension.resumption.clone() {
         let owner = RunId { number: resumption.from, ..run };
         // An update can follow the retry command, so the names and approvals are checked again.
         let mut renamed = None;
         if let Some(id) = change.tree_owned_by(owner)? {
-            let definition = spec.definition().unwrap_or(change.definition(id)?);
+            let definition = spec.definition().unwrap_or(change.required_definition(id)?);
             scope = retry::scope(change, (owner, id), &definition, &resumption.steps)?;
             renamed = graph_edits::missing_choice(change, (id, scope), &definition, Some(&resumption.steps))?;
         }
@@ -72,7 +72,7 @@ pub(super) fn from_ready(
     }
     let definition = match (spec.definition(), live.extension.workflow) {
         (Some(definition), _) => definition,
-        (None, Some(id)) => change.definition(id)?,
+        (None, Some(id)) => change.required_definition(id)?,
         (None, None) => Arc::default(),
     };
     // Only an update of a child can make its steps deeper than they were when they were validated.
@@ -91,7 +91,7 @@ pub(super) fn from_ready(
         Some(id) => {
             let overridden = live.extension.overrides.as_ref().map(|overrides| overrides.applied_to(&spec));
             let job = overridden.as_ref().unwrap_or(&spec);
-            let enabled = enabled_steps::newly_enabled(&definition, &*change.workflow(id)?, job);
+            let enabled = enabled_steps::newly_enabled(&definition, &*change.required_workflow(id)?, job);
             let preceding = graph_edits::cleanup::Preceding::of(change, &live)?;
             let mut row =
                 retry::resumed_row(change, (run, id), &definition, (&choices, &enabled), (scope, preceding))?;
@@ -127,7 +127,7 @@ pub(super) fn from_returned_steps(
     id: WorkflowId,
     items: ItemBatch,
 ) -> Result<(), BaseError> {
-    let definition = change.definition(id)?;
+    let definition = change.required_definition(id)?;
     approvers::note_returned(change, live.extension.child.as_deref(), &definition)?;
     let row = new_row(change, run, &definition, Some(items));
     become_parent(change, (run, live), (id, row), None)

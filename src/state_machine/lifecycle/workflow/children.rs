@@ -47,7 +47,8 @@ impl Progress<'_> {
             if !budget.has_room() {
                 return Ok(true);
             }
-            let earlier = if index < row.created { Some(change.child(self.id, slot, index)?) } else { None };
+            let earlier =
+                if index < row.created { Some(change.required_child(self.id, slot, index)?) } else { None };
             let item = match self.next_input(change, position, budget)? {
                 NextInput::Template => None,
                 NextInput::Item(item) => Some(item),
@@ -90,7 +91,8 @@ impl Progress<'_> {
     ) -> Result<NextInput, BaseError> {
         let Children::ItemsFrom(source) = &self.definition.steps[position].fan_out.children else {
             let row = &self.row.steps[position];
-            let item = row.batch.map(|batch| change.item(self.id.tree, batch, row.next)).transpose()?;
+            let item =
+                row.batch.map(|batch| change.required_item(self.id.tree, batch, row.next)).transpose()?;
             return Ok(item.map_or(NextInput::Template, NextInput::Item));
         };
         // A step that counted more items than the source's own children emitted reads them from nested steps too.
@@ -104,11 +106,11 @@ impl Progress<'_> {
         let source_slot = self.row.step(source).map_or(0, |row| row.slot);
         let (producer, number) = &mut self.row.steps[position].source;
         loop {
-            let child = change.child(self.id, source_slot, *producer)?;
+            let child = change.required_child(self.id, source_slot, *producer)?;
             let items = child.end.as_ref().and_then(|end| end.items);
             if let Some(items) = items.filter(|items| *number < items.count) {
                 *number += 1;
-                return Ok(NextInput::Item(change.item(self.id.tree, items.id, *number - 1)?));
+                return Ok(NextInput::Item(change.required_item(self.id.tree, items.id, *number - 1)?));
             }
             (*producer, *number) = (*producer + 1, 0);
             budget.spend(1, result_bytes(&child));
@@ -140,7 +142,7 @@ impl Progress<'_> {
             let child = match source.created {
                 0 => None,
                 _ if change.feature_level() < level::COMPOSITION => {
-                    Some(change.child(self.id, source.slot, 0)?)
+                    Some(change.required_child(self.id, source.slot, 0)?)
                 }
                 _ => self.result_step(change, &source.name)?.and_then(|source| source.child),
             };
@@ -204,7 +206,7 @@ impl Progress<'_> {
     ) -> Result<Option<WorkflowId>, BaseError> {
         let Some(node) = earlier.and_then(|child| child.end.as_ref()?.node) else { return Ok(None) };
         let id = WorkflowId { tree: self.id.tree, node };
-        Ok((spec.is_workflow() || change.workflow(id)?.returned.is_some()).then_some(id))
+        Ok((spec.is_workflow() || change.required_workflow(id)?.returned.is_some()).then_some(id))
     }
 
     /// Writes the child's job and its run. A child holds no task key, so it never conflicts with a submit.

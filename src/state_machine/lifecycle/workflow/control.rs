@@ -7,6 +7,7 @@ use raftsman_domain::{RunId, Step};
 
 use super::budget::{Budget, RUN_ROWS};
 use super::{approval, halt, replacement};
+use crate::ReadRows;
 use crate::lifecycle::checkpoints::deadlines;
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::start::{overlap, resubmission, shard_deadline};
@@ -100,7 +101,8 @@ pub(super) fn step_matches(
     link: &ChildLink,
     test: fn(&Step) -> bool,
 ) -> Result<bool, BaseError> {
-    let (definition, row) = (change.definition(link.workflow)?, change.workflow(link.workflow)?);
+    let (definition, row) =
+        (change.required_definition(link.workflow)?, change.required_workflow(link.workflow)?);
     Ok(definition.steps.iter().zip(&row.steps).any(|(step, row)| row.slot == link.slot && test(step)))
 }
 

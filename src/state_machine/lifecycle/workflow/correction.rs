@@ -2,6 +2,7 @@
 
 use raftsman_domain::{JobId, JobSpec, RunId};
 
+use crate::ReadRows;
 use crate::schema::level::COMPOSITION;
 use crate::schema::row::{FinalState, JobRow};
 use crate::tables::base_store::BaseError;

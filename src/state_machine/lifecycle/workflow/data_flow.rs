@@ -11,7 +11,8 @@ use raftsman_domain::{Outcome, Step, StepName, Workflow};
 use super::budget::Budget;
 use super::items::Count;
 use super::steps::Progress;
-use crate::query::step_output::{ResultStep, may_provide_result};
+use crate::ReadRows;
+use crate::rules::step_output::{ResultStep, may_provide_result};
 use crate::schema::level;
 use crate::schema::level::Rule;
 use crate::schema::workflow::{StepRow, StepState, WorkflowId};
@@ -82,7 +83,8 @@ impl Progress<'_> {
         let mut next =
             self.live.extension.child.clone().filter(|_| may_provide_result(self.definition, position));
         while let Some(link) = next {
-            let (outer, row) = (change.definition(link.workflow)?, change.workflow(link.workflow)?);
+            let (outer, row) =
+                (change.required_definition(link.workflow)?, change.required_workflow(link.workflow)?);
             let group = row.steps.iter().position(|step| step.slot == link.slot);
             let Some(group) = group.filter(|group| outer.steps[*group].has_one_child()) else { break };
             if outer.has_successor(&outer.steps[group].name) {
@@ -209,7 +211,7 @@ impl Progress<'_> {
         let (mut name, mut next) = (name.clone(), self.live.extension.child.clone());
         while let Some(link) = next {
             if let Some(group) =
-                change.workflow(link.workflow)?.steps.iter().find(|row| row.slot == link.slot)
+                change.required_workflow(link.workflow)?.steps.iter().find(|row| row.slot == link.slot)
             {
                 name = group.name.clone();
             }
@@ -302,7 +304,7 @@ pub(super) fn discarded_results_error(
     if change.feature_level() < level::COMPOSITION {
         return Ok(None);
     }
-    let (old, progress) = (change.definition(id)?, change.workflow(id)?);
+    let (old, progress) = (change.required_definition(id)?, change.required_workflow(id)?);
     let is_read = |workflow: &Workflow, name: &StepName| {
         let readers = workflow.steps.iter().filter(|step| !step.only_waits());
         readers.flat_map(Step::predecessors).any(|before| before == name)

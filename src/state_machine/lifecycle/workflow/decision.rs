@@ -3,6 +3,7 @@
 use raftsman_domain::{RunId, StepName, Workflow};
 
 use super::enabled_steps::declares_approval;
+use crate::ReadRows;
 use crate::schema::level::HEALTH;
 use crate::schema::row::ActiveRun;
 use crate::schema::workflow::{ChildLink, ChildRow, Decision, Verdict, WorkflowRow};
@@ -16,7 +17,7 @@ pub(crate) fn record(
     verdict: Verdict,
     reason: &str,
 ) -> Result<(), BaseError> {
-    let mut child = ChildRow::clone(&*change.child(link.workflow, link.slot, link.index)?);
+    let mut child = ChildRow::clone(&*change.required_child(link.workflow, link.slot, link.index)?);
     child.extension.decision = Some(Box::new(of_caller(change, verdict, reason)));
     change.put_child(link.workflow, (link.slot, link.index), child)
 }

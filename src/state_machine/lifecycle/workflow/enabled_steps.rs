@@ -46,10 +46,10 @@ pub(super) fn has_enabled_step(
     for index in 0..row.created {
         let Some(rest) = children_left.checked_sub(1) else { return Ok(is_declared) };
         *children_left = rest;
-        let child = change.child(id, row.slot, index)?;
+        let child = change.required_child(id, row.slot, index)?;
         let Some(node) = child.end.as_ref().and_then(|end| end.node) else { continue };
         let id = WorkflowId { node, ..id };
-        let (old, progress) = (change.definition(id)?, change.workflow(id)?);
+        let (old, progress) = (change.required_definition(id)?, change.required_workflow(id)?);
         let definition = step.workflow.as_ref().unwrap_or(&old);
         if !matches!(step.fan_out.children, Children::One | Children::PlannedTimes(_)) {
             job.params.insert(SHARD_INDEX_PARAM.to_owned(), index.to_string());

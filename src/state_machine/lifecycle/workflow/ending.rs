@@ -4,6 +4,7 @@ use bytes::Bytes;
 use raftsman_domain::RunId;
 
 use super::{output, tree_full_error};
+use crate::ReadRows;
 use crate::schema::checkpoint::StoreId;
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::level::{HEALTH, Rule};
@@ -43,7 +44,8 @@ pub(crate) fn is_tolerated_failure(
     if change.feature_level() < HEALTH {
         return Ok(false);
     }
-    let (definition, workflow) = (change.definition(link.workflow)?, change.workflow(link.workflow)?);
+    let (definition, workflow) =
+        (change.required_definition(link.workflow)?, change.required_workflow(link.workflow)?);
     let step = definition.steps.iter().zip(&workflow.steps).find(|(_, row)| row.slot == link.slot);
     Ok(step.is_some_and(|(step, row)| step.optional || row.failed <= step.fan_out.tolerate))
 }
@@ -54,9 +56,9 @@ fn on_child_ended(
     links: &ActiveRunExtension,
     history: &HistoryRow,
 ) -> Result<(), BaseError> {
-    let mut workflow = WorkflowRow::clone(&*change.workflow(link.workflow)?);
+    let mut workflow = WorkflowRow::clone(&*change.required_workflow(link.workflow)?);
     let Some(step) = workflow.steps.iter_mut().find(|step| step.slot == link.slot) else { return Ok(()) };
-    let child = change.child(link.workflow, link.slot, link.index)?;
+    let child = change.required_child(link.workflow, link.slot, link.index)?;
     let mut end = ChildEnd {
         at: history.ended,
         final_state: history.final_state,

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raftsman_domain::{Position, RunId, Timestamp};
 
+use crate::ReadRows;
 use crate::lifecycle::dead_queue;
 use crate::schema::extension::ActiveRunExtension;
 use crate::schema::key::Key;
@@ -75,7 +76,7 @@ fn add(change: &mut Change<'_>, run: RunId, link: &ChildLink) -> Result<bool, Ba
     {
         return Ok(false);
     }
-    let (workflow, tree) = (change.workflow(link.workflow)?, link.workflow.tree);
+    let (workflow, tree) = (change.required_workflow(link.workflow)?, link.workflow.tree);
     let is_early = workflow.steps.iter().any(|step| step.slot == link.slot && step.failed <= PER_STEP_MAX);
     if !is_early || !job_log::has_lines_in_range(change, &[run])? {
         return Ok(false);
@@ -91,7 +92,7 @@ fn add(change: &mut Change<'_>, run: RunId, link: &ChildLink) -> Result<bool, Ba
         release_child(change, oldest)?;
         index = *position;
     }
-    let child = change.child(link.workflow, link.slot, link.index)?;
+    let child = change.required_child(link.workflow, link.slot, link.index)?;
     change.put_untyped(key(tree, index), child_reference(&child))?;
     Ok(true)
 }

@@ -5,6 +5,7 @@
 use raftsman_domain::RunId;
 
 use super::control::{self, Control};
+use crate::ReadRows;
 use crate::lifecycle::end::{self, RunEnd};
 use crate::lifecycle::revision::applied_work::{self, EndedWithEdit};
 use crate::schema::row::{ActiveRun, FinalState, StopReason};
@@ -20,7 +21,7 @@ pub(crate) fn begin(
     halt: Halt,
 ) -> Result<(), BaseError> {
     let Some(id) = live.extension.workflow else { return Ok(()) };
-    let row = change.workflow(id)?;
+    let row = change.required_workflow(id)?;
     if row.halt.is_none() && live.stop.is_none() {
         change.put_workflow(id, WorkflowRow { halt: Some(halt), ..WorkflowRow::clone(&row) })?;
     }
@@ -47,7 +48,7 @@ pub(super) fn end_parent(
     let mut live = live.clone();
     if control != Control::Stop {
         // Alarms and the dead queue must treat the run like any other that was terminated or replaced.
-        if change.workflow(id)?.halt == Some(Halt::Requested) {
+        if change.required_workflow(id)?.halt == Some(Halt::Requested) {
             live.stop = Some(StopReason::Terminate);
         } else if run_end.final_state == FinalState::Dead && super::replacement::is_replaced(change, &live)? {
             run_end.final_state = FinalState::Failed;
@@ -65,7 +66,7 @@ pub(super) fn end_parent(
             Some(EndedWithEdit {
                 job: run.job,
                 suspended: job.suspended,
-                details: change.suspension(run.job)?,
+                details: change.suspension(run.job)?.map(Box::new),
             })
         }
         Some(_) | None => None,

@@ -52,7 +52,7 @@ impl ItemCursor {
             {
                 // The other steps of an enclosing group may be the producers, but each group of a fan-out stands alone.
                 if let Some((outer, group)) = self.path.last().zip(findings.last_mut())
-                    && change.workflow(id(outer))?.steps[outer.step as usize].total == Some(1)
+                    && change.required_workflow(id(outer))?.steps[outer.step as usize].total == Some(1)
                 {
                     group.has_failure = true;
                 } else {
@@ -73,7 +73,7 @@ impl ItemCursor {
         loop {
             if let Some(batch) = self.batch.filter(|batch| self.number < batch.count) {
                 self.number += 1;
-                return change.item(source.0.tree, batch.id, self.number - 1).map(Some);
+                return change.required_item(source.0.tree, batch.id, self.number - 1).map(Some);
             }
             if !budget.has_room() {
                 return Ok(None);
@@ -94,7 +94,7 @@ impl ItemCursor {
             return self.visit(change, source, self.child - 1, budget);
         };
         let id = WorkflowId { node: nested.node, ..source.0 };
-        let workflow = change.workflow(id)?;
+        let workflow = change.required_workflow(id)?;
         budget.spend(1 + workflow.steps.len() / STEPS_PER_ROW, 0);
         let Some(row) = workflow.steps.get(nested.step as usize) else {
             self.path.pop();
@@ -117,7 +117,7 @@ impl ItemCursor {
         index: u32,
         budget: &mut Budget,
     ) -> Result<Option<ItemBatch>, BaseError> {
-        let child = change.child(id, row.slot, index)?;
+        let child = change.required_child(id, row.slot, index)?;
         let Some(end) = &child.end else { return Ok(None) };
         budget.spend(1, end.result.len());
         // Like a failed fan-out, a failed group still has the items of its successful children, for example for a
@@ -127,16 +127,16 @@ impl ItemCursor {
             return Ok(end.items);
         };
         self.path.push(NestedCursor { node, step: 0, child: 0 });
-        Ok(change.workflow(WorkflowId { node, ..id })?.returned)
+        Ok(change.required_workflow(WorkflowId { node, ..id })?.returned)
     }
 }
 
 /// Whether an optional step has failed whose items would have left the group.
 fn has_failed_producer(change: &Change<'_>, id: WorkflowId, budget: &mut Budget) -> Result<bool, BaseError> {
-    for (position, row) in change.workflow(id)?.steps.iter().enumerate() {
+    for (position, row) in change.required_workflow(id)?.steps.iter().enumerate() {
         if row.state == StepState::FailureIgnored
             && passes_items_on(change, (id, row), budget)?
-            && !change.definition(id)?.steps[position].only_waits()
+            && !change.required_definition(id)?.steps[position].only_waits()
         {
             return Ok(true);
         }
@@ -150,7 +150,7 @@ fn passes_items_on(
     (id, row): Source<'_>,
     budget: &mut Budget,
 ) -> Result<bool, BaseError> {
-    let definition = change.definition(id)?;
+    let definition = change.required_definition(id)?;
     budget.spend(1, definition.bytes());
     Ok(row.state != StepState::ConditionUnmet
         && definition.steps.iter().all(|step| step.items_from() != Some(&row.name)))

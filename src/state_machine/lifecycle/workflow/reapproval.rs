@@ -5,7 +5,8 @@ use raftsman_domain::{JobSpec, RunId, Step, Workflow};
 
 use super::enabled_steps::{declares_approval, has_enabled_step, newly_enabled};
 use super::retry::{Carry, carries, scope};
-use crate::query::work::changed_work;
+use crate::ReadRows;
+use crate::rules::work::changed_work;
 use crate::schema::level::COMPOSITION;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::{RetryScope, StepChoices, StepRow, StepState, WorkflowId, WorkflowRow};
@@ -37,7 +38,7 @@ pub(crate) fn choices(
 ) -> Result<Result<StepChoices, String>, BaseError> {
     let mut choices = given.clone();
     let Some(id) = tree_with_other_work(change, owner, spec, given)? else { return Ok(Ok(choices)) };
-    let (row, old) = (change.workflow(id)?, change.definition(id)?);
+    let (row, old) = (change.required_workflow(id)?, change.required_definition(id)?);
     let definition = spec.definition().unwrap_or_else(|| old.clone());
     let scope = scope(change, (owner, id), &definition, given)?;
     let (may_spawn, reopens_children) = (can_return_steps(spec, &old), scope != RetryScope::Failures);
@@ -186,12 +187,14 @@ fn has_approval(
     for index in 0..row.created {
         let Some(rest) = search.children_left.checked_sub(1) else { return Ok(is_declared) };
         search.children_left = rest;
-        let child = change.child(id, row.slot, index)?;
+        let child = change.required_child(id, row.slot, index)?;
         let node = child.end.as_ref().and_then(|end| end.node);
         let has_effect = releases_work || search.reopens_children || !child.has_succeeded();
         let Some(node) = node.filter(|_| has_effect) else { continue };
         let id = WorkflowId { node, ..id };
-        for (step, row) in change.definition(id)?.steps.iter().zip(&change.workflow(id)?.steps) {
+        for (step, row) in
+            change.required_definition(id)?.steps.iter().zip(&change.required_workflow(id)?.steps)
+        {
             if is_skipped && declares_approval(step) || has_approval(change, (id, step, row), true, search)? {
                 return Ok(true);
             }

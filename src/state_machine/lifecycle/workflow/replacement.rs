@@ -4,6 +4,7 @@
 use raftsman_domain::{RunId, When};
 
 use super::control;
+use crate::ReadRows;
 use crate::schema::level::COMPOSITION;
 use crate::schema::row::ActiveRun;
 use crate::tables::base_store::BaseError;

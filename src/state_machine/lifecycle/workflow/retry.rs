@@ -15,7 +15,8 @@ use self::gaps::Gaps;
 use super::enabled_steps::declares_approval;
 use super::graph_edits::cleanup::{self, Preceding};
 use super::{approvers, graph_edits, reapproval};
-use crate::query::work::step_edits::step_of;
+use crate::ReadRows;
+use crate::rules::work::step_edits::step_of;
 use crate::schema::level::{COMPOSITION, Rule};
 use crate::schema::reply::Rejection;
 use crate::schema::row::{FinalState, HistoryRow};
@@ -70,11 +71,11 @@ pub(crate) fn plan(
             }
         });
     };
-    let row = change.workflow(id)?;
+    let row = change.required_workflow(id)?;
     let definition = match spec.definition() {
         Some(definition) => definition,
         None if row.returned.is_some() => {
-            let returned = change.definition(id)?;
+            let returned = change.required_definition(id)?;
             if let Some(problem) = returned_steps_error(&returned, spec) {
                 return rejected(format!("{problem}, or trigger the job to start from the beginning"));
             }
@@ -82,7 +83,7 @@ pub(crate) fn plan(
         }
         None => return from_beginning(),
     };
-    let old_definition = change.definition(id)?;
+    let old_definition = change.required_definition(id)?;
     if let Some(rejection) = approvers::check_skips(change, [&definition, &old_definition], &row, &steps.skip)
     {
         return Ok(Err(rejection));
@@ -128,7 +129,7 @@ pub(crate) fn scope(
     definition: &Workflow,
     choices: &StepChoices,
 ) -> Result<RetryScope, BaseError> {
-    let (old, progress) = (change.definition(id)?, change.workflow(id)?);
+    let (old, progress) = (change.required_definition(id)?, change.required_workflow(id)?);
     let has_failed = progress.steps.iter().any(|step| step.state.is_failure());
     // An edit stays in force until its retries have succeeded.
     if has_failed && progress.extension.retry_scope == RetryScope::Edit
@@ -203,7 +204,7 @@ pub(crate) fn resumed_row(
     (choices, enabled): (&StepChoices, &[StepName]),
     (scope, preceding): (RetryScope, Preceding),
 ) -> Result<WorkflowRow, BaseError> {
-    let (old, old_definition) = (change.workflow(id)?, change.definition(id)?);
+    let (old, old_definition) = (change.required_workflow(id)?, change.required_definition(id)?);
     let mut carries = carries(change, (id, scope), definition, (choices, enabled))?;
     if preceding == Preceding::NewWork {
         cleanup::repeat_steps(definition, (&old, scope), &mut carries);
@@ -274,7 +275,7 @@ pub(super) fn carries(
     definition: &Workflow,
     (choices, enabled): (&StepChoices, &[StepName]),
 ) -> Result<Vec<Carry>, BaseError> {
-    let (old_definition, old_progress) = (change.definition(id)?, change.workflow(id)?);
+    let (old_definition, old_progress) = (change.required_definition(id)?, change.required_workflow(id)?);
     let old = (&*old_definition, &*old_progress);
     // A step has children if it ran in part before an earlier retry skipped it.
     let can_resume = |step: &Step| {

@@ -17,7 +17,8 @@ use crate::tables::transaction::Change;
 pub(crate) fn signal_of(change: &Change<'_>, live: &ActiveRun) -> Result<Option<String>, BaseError> {
     let link = live.extension.child.as_ref().filter(|_| change.feature_level() >= CHECKPOINTS);
     let Some(link) = link else { return Ok(None) };
-    let (definition, row) = (change.definition(link.workflow)?, change.workflow(link.workflow)?);
+    let (definition, row) =
+        (change.required_definition(link.workflow)?, change.required_workflow(link.workflow)?);
     let step = definition.steps.iter().zip(&row.steps).find(|(_, row)| row.slot == link.slot);
     Ok(step.and_then(|(step, _)| step.signal.clone()))
 }

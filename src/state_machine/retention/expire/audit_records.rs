@@ -3,6 +3,7 @@
 
 use raftsman_domain::Timestamp;
 
+use crate::ReadRows;
 use crate::schema::audit::AuditEvent;
 use crate::schema::key::Key;
 use crate::schema::row::Row;

@@ -4,6 +4,7 @@
 use raftsman_domain::{NodeGroup, RunId, Timestamp};
 
 use super::{RunPurge, kept_runs, range_deletes, run_lines};
+use crate::ReadRows;
 use crate::schema::effect::Effect;
 use crate::schema::finished_index::FinishedBatch;
 use crate::schema::key::Key;

@@ -3,6 +3,7 @@
 
 use raftsman_domain::RunId;
 
+use crate::ReadRows;
 use crate::lifecycle::dead_queue;
 use crate::lifecycle::workflow::failed_children;
 use crate::schema::effect::Effect;

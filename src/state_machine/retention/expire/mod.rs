@@ -22,6 +22,7 @@ use raftsman_domain::{ClientId, JobId, NodeGroup, Position, RequestId, RunId, Ti
 
 use super::oldest_runs::PURGE_BYTES_MAX;
 use super::{deleted_children, remove_job_details};
+use crate::ReadRows;
 use crate::lifecycle::job_alarms::erasure::DeletedJobs;
 use crate::lifecycle::node_history;
 use crate::lifecycle::{active, alarm_queue, dead_queue, end, feedback};
@@ -321,7 +322,7 @@ fn purge_job_if_empty(
             return Ok(());
         }
     }
-    if change.task_key(&job.spec.node_group, &job.spec.task_id)? == Some(id) {
+    if change.find_job(&job.spec.node_group, &job.spec.task_id)? == Some(id) {
         change.delete(Key::TaskKey(job.spec.node_group.clone(), job.spec.task_id.clone()))?;
     }
     end::unmark_end(change, id, &job)?;
@@ -426,7 +427,7 @@ fn purge_feedback(change: &mut Change<'_>) -> Result<(), BaseError> {
         change.effect(Effect::MoreToExpire);
     }
     for (group, run) in old {
-        let Some(row) = change.feedback(&group, run)? else { continue };
+        let Some(row) = change.feedback_row(&group, run)? else { continue };
         feedback::remove(change, &group, run, &row)?;
         change.count_feedback(&group, |counts| counts.expired += 1)?;
     }

@@ -10,6 +10,7 @@ use raftsman_domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
 
 use super::batch_purge::OldestRuns;
 use super::{RunPurge, kept_runs, range_deletes};
+use crate::ReadRows;
 use crate::lifecycle::active;
 use crate::schema::command::{JobIdRange, Purge, PurgedTaskKeys};
 use crate::schema::effect::Effect;
@@ -185,7 +186,7 @@ fn individual_task_keys(change: &Change<'_>, plan: &Purge) -> Result<Vec<Key>, B
         let is_held = match buffers.map(|buffers| buffers.in_buffers(&key)) {
             Some(None) => true,
             Some(Some(row)) => matches!(row, Some(Row::TaskKey(holder)) if plan.contains_job(*holder)),
-            None => change.task_key(&free.node_group, task)?.is_some_and(|holder| plan.contains_job(holder)),
+            None => change.find_job(&free.node_group, task)?.is_some_and(|holder| plan.contains_job(holder)),
         };
         held.extend(is_held.then_some(key));
     }

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use raftsman_domain::{JobId, NodeGroup, Position, RunId, TaskId};
 
+use crate::ReadRows;
 use crate::lifecycle::active;
 use crate::schema::key::Key;
 use crate::schema::level::BATCH_PURGE;
@@ -201,7 +202,7 @@ fn free_individually<'a>(
     remaining.dedup();
     change.prefetch(remaining.into_iter())?;
     for task in tasks {
-        if change.task_key(&task.0, &task.1)? == Some(task.2) {
+        if change.find_job(&task.0, &task.1)? == Some(task.2) {
             change.delete(key(task))?;
         }
     }

@@ -3,6 +3,7 @@
 use raftsman_domain::{NodeGroup, RunId, Timestamp};
 
 use super::Change;
+use crate::ReadRows;
 use crate::schema::finished_index::FinishedBatch;
 use crate::schema::key::Key;
 use crate::schema::level::HISTORY_BYTES;

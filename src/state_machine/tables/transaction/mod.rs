@@ -13,40 +13,33 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use raftsman_domain::{
-    AlarmRule, AlarmSubject, AlarmTarget, CalendarName, ClientId, GateKey, GateName, Identity, JobId,
-    JobSpec, NodeGroup, Position, RequestId, RunId, SessionId, TaskId, Timestamp, TokenId,
+    AlarmRule, AlarmTarget, ClientId, Identity, JobId, JobSpec, NodeGroup, Position, RequestId, RunId,
+    SessionId, TaskId, Timestamp, TokenId,
 };
 
 use super::base_store::BaseError;
 use super::job_log;
 use super::read_cache::ReadCache;
+use super::read_rows::{ReadRows, wrong_table};
 use super::row_reader::Rows;
 use super::state::Tables;
-use super::typed_rows::{named_target, wrong_table};
 use super::write_set::{Write, WriteSet};
 use crate::index::active::Indexes;
 use crate::index::retained_runs::RetainedRuns;
-use crate::schema::alarm::{AlarmRow, SilenceRow};
-use crate::schema::audit::{AuditRange, AuditRow};
-use crate::schema::calendar::CalendarRow;
+use crate::schema::audit::AuditRange;
 use crate::schema::effect::Effect;
 use crate::schema::extension::MetaExtension;
-use crate::schema::gate::{GateKeyRow, GateRow};
 use crate::schema::job_set::SetMemberRow;
 use crate::schema::key::Key;
 use crate::schema::limits::{JOB_LINES_MAX, Limits};
-use crate::schema::outbox::{OutboxRowId, OutboxRowState};
-use crate::schema::pause::ClusterPause;
 use crate::schema::revision::RevisionRow;
 use crate::schema::row::{
     ActiveRun, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, HistoryRow, Hold, JobLogKind, JobLogRow,
-    JobRow, KeptRow, LoggedOperation, MetaRow, OldSpecRow, PeriodicRow, RequestRow, Requester, Row,
-    SessionReplyRow, TrackerRow,
+    JobRow, LoggedOperation, MetaRow, OldSpecRow, PeriodicRow, RequestRow, Requester, Row, SessionReplyRow,
+    TrackerRow,
 };
 use crate::schema::run_summary::RunSummaryRow;
-use crate::schema::stats::GroupStats;
-use crate::schema::target::{ReportsRow, TargetRow};
-use crate::schema::token::TokenRow;
+use crate::schema::target::TargetRow;
 
 /// Generates the ids of one log entry from its index plus the id base, and an ordinal that counts the ids
 /// within the entry.
@@ -85,6 +78,17 @@ pub(crate) struct Change<'a> {
     pub(crate) groups_with_many_alarms: Vec<(AlarmRule, NodeGroup)>,
     caller: String,
     caller_token: Option<TokenId>,
+}
+
+/// Reads see the command's own writes.
+impl ReadRows for Change<'_> {
+    fn get(&self, key: &Key) -> Result<Option<Row>, BaseError> {
+        match self.writes.get(key) {
+            Some(write) => Ok(write.new.clone()),
+            None if self.writes.is_range_deleted(key) => Ok(None),
+            None => self.read_cache.get(key),
+        }
+    }
 }
 
 impl<'a> Change<'a> {
@@ -259,14 +263,6 @@ impl<'a> Change<'a> {
         }
     }
 
-    pub(crate) fn get(&self, key: &Key) -> Result<Option<Row>, BaseError> {
-        match self.writes.get(key) {
-            Some(write) => Ok(write.new.clone()),
-            None if self.writes.is_range_deleted(key) => Ok(None),
-            None => self.read_cache.get(key),
-        }
-    }
-
     pub(crate) fn has(&self, key: &Key) -> Result<bool, BaseError> {
         Ok(self.get(key)?.is_some())
     }
@@ -374,60 +370,11 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Defines a typed getter for one table.
-macro_rules! table {
-    ($row:ty as $variant:ident, get $get:ident($($arg:ident: $type:ty),*) by $key:expr) => {
-        pub(crate) fn $get(&self, $($arg: $type),*) -> Result<Option<$row>, BaseError> {
-            let key = $key;
-            match self.get(&key)? {
-                Some(Row::$variant(row)) => Ok(Some(row)),
-                Some(_) => Err(wrong_table(&key)),
-                None => Ok(None),
-            }
-        }
-    };
-}
-
 impl Change<'_> {
-    table!(Arc<JobRow> as Job, get job(job: JobId) by Key::Job(job));
-    table!(OldSpecRow as OldSpec, get old_spec(job: JobId, revision: u32) by Key::OldSpec(job, revision));
-    table!(JobId as TaskKey, get task_key(group: &NodeGroup, task: &TaskId) by Key::TaskKey(group.clone(), task.clone()));
-    table!(Arc<ActiveRun> as Active, get active_run(run: RunId) by Key::Active(run));
-    table!(Arc<PeriodicRow> as Periodic, get periodic(job: JobId) by Key::Periodic(job));
-    table!(Arc<HistoryRow> as History, get history_row(run: RunId) by Key::History(run));
-    table!(KeptRow as Kept, get kept_row(run: RunId) by Key::Kept(run));
-    table!(Arc<TrackerRow> as Tracker, get tracker(group: &NodeGroup, identity: &Identity) by Key::Tracker(group.clone(), identity.clone()));
-    table!(Box<GroupRow> as Group, get group_row(group: &NodeGroup) by Key::Group(group.clone()));
-    table!(Box<GroupRow> as Sampled, get sampled(group: &NodeGroup) by Key::Sampled(group.clone()));
-    table!(Box<GroupStats> as GroupStats, get group_stats(minute: Timestamp, group: &NodeGroup) by Key::GroupStats(minute, group.clone()));
-    table!(ClientRow as Client, get client(client: ClientId) by Key::Client(client));
-    table!(Box<SessionReplyRow> as SessionReply, get session_reply(client: ClientId, sequence: u64) by Key::SessionReply(client, sequence));
-    table!(Box<Hold> as Paused, get paused(group: &NodeGroup) by Key::Paused(group.clone()));
-    table!(Box<Hold> as Paused, get cluster_pause(scope: ClusterPause) by Key::ClusterPause(scope));
-    table!(Box<Hold> as Paused, get suspension(job: JobId) by Key::Suspension(job));
-    table!(Box<RequestRow> as Request, get request(request: &RequestId) by Key::Request(request.clone()));
-    table!(OutboxRowState as OutboxRow, get outbox_row(row: OutboxRowId) by Key::OutboxRow(row));
-    table!(Box<AlarmRow> as Alarm, get alarm(rule: AlarmRule, subject: &AlarmSubject) by Key::Alarm(rule, subject.clone()));
-    table!(Box<AuditRow> as Audit, get audit_row(number: u64) by Key::Audit(number));
-    table!(Box<TokenRow> as Token, get token(id: &TokenId) by Key::Token(id.clone()));
-    table!(Box<SilenceRow> as Silence, get silence(rule: AlarmRule, subject: Option<&AlarmSubject>) by Key::Silence(rule, subject.cloned()));
-
-    table!(Arc<FeedbackRow> as Feedback, get feedback(group: &NodeGroup, run: RunId) by Key::Feedback(group.clone(), run));
-    table!(Box<FeedbackGroupRow> as FeedbackGroup, get feedback_group(group: &NodeGroup) by Key::FeedbackGroup(group.clone()));
-
-    table!(Box<SetMemberRow> as SetMember, get set_member(group: &NodeGroup, task: &TaskId) by Key::SetMember(group.clone(), task.clone()));
-    table!(Box<TargetRow> as Target, get target(name: &AlarmTarget) by Key::Target(name.clone()));
-    table!(Arc<ReportsRow> as Reports, get reports(name: &AlarmTarget) by Key::Reports(name.clone()));
-    table!(Arc<RevisionRow> as Revision, get revision(job: JobId, revision: u32) by Key::Revision(job, revision));
-    table!(Arc<RunSummaryRow> as RunSummary, get run_summary(job: JobId) by Key::RunSummary(job));
-    table!(Arc<GateRow> as Gate, get gate(group: &NodeGroup, name: &GateName) by Key::Gate(group.clone(), name.clone()));
-    table!(Arc<GateKeyRow> as GateKey, get gate_key(group: &NodeGroup, name: &GateName, key: &GateKey) by Key::gate_key(group, name, key));
-    table!(Arc<CalendarRow> as Calendar, get calendar(name: &CalendarName) by Key::Calendar(name.clone()));
-
     /// Returns the stored notification targets, sorted by name.
     pub(crate) fn targets(&self) -> Result<Vec<(AlarmTarget, TargetRow)>, BaseError> {
         let (from, to) = Key::targets();
-        self.scan(&from, &to, usize::MAX)?.into_iter().map(named_target).collect()
+        self.scan(&from, &to, usize::MAX)?.into_iter().map(super::table_scans::named_target).collect()
     }
 
     pub(crate) fn put_set_member(
@@ -549,19 +496,6 @@ impl Change<'_> {
         self.put(Key::Deleted(job), Row::Deleted(group))
     }
 
-    pub(crate) fn job_log(
-        &self,
-        run: RunId,
-        position: Position,
-    ) -> Result<Option<Box<JobLogRow>>, BaseError> {
-        let key = Key::JobLog(run, position);
-        match self.get(&key)? {
-            Some(Row::JobLog(row)) => Ok(Some(row)),
-            Some(_) => Err(wrong_table(&key)),
-            None => Ok(None),
-        }
-    }
-
     /// Writes a row of a table that has no typed setter, such as the expiry index or the job log.
     pub(crate) fn put_untyped(&mut self, key: Key, row: Row) -> Result<(), BaseError> {
         self.put(key, row)
@@ -647,7 +581,7 @@ impl Change<'_> {
         group: &NodeGroup,
         change: impl FnOnce(&mut FeedbackGroupRow),
     ) -> Result<(), BaseError> {
-        let mut row = self.feedback_group(group)?.unwrap_or_default();
+        let mut row = self.feedback_group_row(group)?.unwrap_or_default();
         change(&mut row);
         self.put(Key::FeedbackGroup(group.clone()), Row::FeedbackGroup(row))
     }

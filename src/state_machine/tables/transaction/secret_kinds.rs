@@ -6,6 +6,7 @@ use std::sync::Arc;
 use raftsman_domain::{JobId, JobSpec, Kind, NodeGroup, Workflow};
 
 use super::Change;
+use crate::ReadRows;
 use crate::schema::level::Rule;
 use crate::schema::row::JobRow;
 use crate::tables::base_store::BaseError;

@@ -1,45 +1,62 @@
 //! Typed access to the rows of workflows within a transaction.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use raftsman_domain::workflow::limits::TREE_BYTES_MAX;
 use raftsman_domain::{Item, JobId, Position, RunId, Workflow};
 
 use super::Change;
+use crate::ReadRows;
 use crate::schema::key::Key;
 use crate::schema::row::Row;
 use crate::schema::workflow::{ChildRow, TreeId, TreePart, WorkflowId, WorkflowRow};
 use crate::tables::base_store::BaseError;
-use crate::tables::typed_rows::wrong_table;
+use crate::tables::read_rows::wrong_table;
+
+/// Unwraps a row that other rows refer to. Its absence means that the tables are corrupt.
+fn required<T>(row: Option<T>, key: impl Debug) -> Result<T, BaseError> {
+    row.ok_or_else(|| BaseError::Corrupt { key: format!("{key:?}"), problem: "the row is missing".into() })
+}
 
 impl Change<'_> {
-    /// Reads a row that other rows refer to. Its absence means that the tables are corrupt.
-    fn required<T>(&self, key: &Key, unpack: impl FnOnce(Row) -> Option<T>) -> Result<T, BaseError> {
-        let missing = || BaseError::Corrupt { key: format!("{key:?}"), problem: "the row is missing".into() };
-        unpack(self.get(key)?.ok_or_else(missing)?).ok_or_else(|| wrong_table(key))
+    pub(crate) fn required_workflow(&self, id: WorkflowId) -> Result<Arc<WorkflowRow>, BaseError> {
+        required(self.workflow(id)?, (id.tree, TreePart::Workflow(id.node)))
     }
 
-    pub(crate) fn workflow(&self, id: WorkflowId) -> Result<Arc<WorkflowRow>, BaseError> {
-        let key = Key::Tree(id.tree, TreePart::Workflow(id.node));
-        self.required(&key, |row| if let Row::Workflow(row) = row { Some(row) } else { None })
+    pub(crate) fn required_definition(&self, id: WorkflowId) -> Result<Arc<Workflow>, BaseError> {
+        required(self.definition(id)?, (id.tree, TreePart::Definition(id.node)))
+    }
+
+    pub(crate) fn required_child(
+        &self,
+        id: WorkflowId,
+        slot: u32,
+        index: u32,
+    ) -> Result<Arc<ChildRow>, BaseError> {
+        required(self.child(id, slot, index)?, (id.tree, TreePart::Child(id.node, slot, index)))
+    }
+
+    pub(crate) fn required_item(
+        &self,
+        tree: TreeId,
+        batch: Position,
+        number: u32,
+    ) -> Result<Arc<Item>, BaseError> {
+        required(self.item(tree, batch, number)?, (tree, TreePart::Item(batch, number)))
+    }
+
+    /// Like [`ReadRows::tree_owner`], but reads nothing if no run owns a tree.
+    pub(crate) fn tree_owned_by(&self, run: RunId) -> Result<Option<WorkflowId>, BaseError> {
+        if self.meta.extension.owned_trees == 0 { Ok(None) } else { self.tree_owner(run) }
     }
 
     pub(crate) fn put_workflow(&mut self, id: WorkflowId, row: WorkflowRow) -> Result<(), BaseError> {
         self.put(Key::Tree(id.tree, TreePart::Workflow(id.node)), Row::Workflow(Arc::new(row)))
     }
 
-    pub(crate) fn definition(&self, id: WorkflowId) -> Result<Arc<Workflow>, BaseError> {
-        let key = Key::Tree(id.tree, TreePart::Definition(id.node));
-        self.required(&key, |row| if let Row::Definition(row) = row { Some(row) } else { None })
-    }
-
     pub(crate) fn put_definition(&mut self, id: WorkflowId, steps: Arc<Workflow>) -> Result<(), BaseError> {
         self.put(Key::Tree(id.tree, TreePart::Definition(id.node)), Row::Definition(steps))
-    }
-
-    pub(crate) fn child(&self, id: WorkflowId, slot: u32, index: u32) -> Result<Arc<ChildRow>, BaseError> {
-        let key = Key::Tree(id.tree, TreePart::Child(id.node, slot, index));
-        self.required(&key, |row| if let Row::Child(row) = row { Some(row) } else { None })
     }
 
     pub(crate) fn put_child(
@@ -49,11 +66,6 @@ impl Change<'_> {
         row: ChildRow,
     ) -> Result<(), BaseError> {
         self.put(Key::Tree(id.tree, TreePart::Child(id.node, slot, index)), Row::Child(Arc::new(row)))
-    }
-
-    pub(crate) fn item(&self, tree: TreeId, batch: Position, number: u32) -> Result<Arc<Item>, BaseError> {
-        let key = Key::Tree(tree, TreePart::Item(batch, number));
-        self.required(&key, |row| if let Row::Item(row) = row { Some(row) } else { None })
     }
 
     /// Writes an item whose number has never been used in its batch.
@@ -90,19 +102,6 @@ impl Change<'_> {
             Some(Row::TreeBytes(bytes)) => Ok(bytes),
             Some(_) => Err(wrong_table(&key)),
             None => Ok(0),
-        }
-    }
-
-    /// Returns the root workflow of the tree that this finished run owns. It reads nothing if no run owns a tree.
-    pub(crate) fn tree_owned_by(&self, run: RunId) -> Result<Option<WorkflowId>, BaseError> {
-        if self.meta.extension.owned_trees == 0 {
-            return Ok(None);
-        }
-        let key = Key::TreeOwner(run);
-        match self.get(&key)? {
-            Some(Row::TreeOwner(id)) => Ok(Some(id)),
-            Some(_) => Err(wrong_table(&key)),
-            None => Ok(None),
         }
     }
 

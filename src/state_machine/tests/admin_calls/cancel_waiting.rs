@@ -19,7 +19,7 @@ use crate::schema::reply::SweepReply;
 use crate::schema::row::{FinalState, LoggedOperation, RequestRow, Row, StoredReply};
 use crate::tests::helpers::{group, operation, plain_job, round_trip};
 use crate::tests::workflows::{job, step};
-use crate::{Command, Envelope, LogEvent, Reply};
+use crate::{Command, Envelope, LogEvent, ReadRows, Reply};
 
 impl Fixture {
     fn select(&self, from: Option<SweepCursor>) -> CancelWaiting {

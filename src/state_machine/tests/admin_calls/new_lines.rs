@@ -8,11 +8,11 @@ use raftsman_domain::{
 
 use super::{every_second, retry};
 use crate::fixture::Fixture;
-use crate::query::listing::new_lines::{LineCursor, NewLines};
 use crate::schema::command::{BizLog, Complete, ExecutionLines, Return};
 use crate::schema::reply::Push;
 use crate::tests::helpers::{cancel, completion, plain_job};
 use crate::tests::random::Rng;
+use crate::views::listing::new_lines::{LineCursor, NewLines};
 use crate::{Command, LogEvent, LogView, Order};
 
 #[derive(Default)]

@@ -13,7 +13,7 @@ use crate::schema::row::{FinalState, Hold, Row, SkipReason};
 use crate::tests::helpers::{cancel, group, operation, plain_job, round_trip};
 use crate::tests::restore::restored;
 use crate::tests::workflows::{job, step};
-use crate::{Command, Key, MissedPolicy, Reply};
+use crate::{Command, Key, MissedPolicy, ReadRows, Reply};
 
 impl Fixture {
     fn after(&self, seconds: u64) -> Timestamp {
@@ -49,7 +49,7 @@ impl Fixture {
     }
 
     pub(in crate::tests) fn is_suspended(&self, job: JobId) -> bool {
-        self.machine.tables().job_row(job).unwrap().is_some_and(|row| row.suspended.is_some())
+        self.machine.tables().job(job).unwrap().is_some_and(|row| row.suspended.is_some())
     }
 }
 
@@ -174,7 +174,7 @@ fn restore_holds_the_work_that_the_timer_of_the_old_cluster_has_released() {
         }
         let (machine, _) = restored(&mut it, missed);
         assert_eq!(machine.check().unwrap(), []);
-        let is_held = |job| machine.tables().job_row(job).unwrap().unwrap().is_held();
+        let is_held = |job| machine.tables().job(job).unwrap().unwrap().is_held();
         assert_eq!([plain, protected, later].map(is_held), [missed != MissedPolicy::RunLate, true, false]);
         let timers = machine.tables().indexes().pauses().suspension_ends().map(|(_, job)| job);
         assert_eq!(Vec::from_iter(timers), [later]);

@@ -2,9 +2,9 @@
 
 use raftsman_domain::{Action, JobId, JobPatch, JobSpec, Millis, OnConflict, RepeatSchedule, Schedule};
 
-use crate::Command;
 use crate::fixture::Fixture;
 use crate::tests::helpers::{operation, plain_job};
+use crate::{Command, ReadRows};
 
 fn every(seconds: u64, count: u64) -> JobSpec {
     let repeat = RepeatSchedule { interval: Millis::from_secs(seconds), count: Some(count), first: None };
@@ -24,7 +24,7 @@ fn execute(it: &mut Fixture, seconds: u64) -> Option<u64> {
 }
 
 fn has_ended(it: &Fixture, job: JobId) -> bool {
-    it.machine.tables().periodic_row(job).unwrap().is_none()
+    it.machine.tables().periodic(job).unwrap().is_none()
 }
 
 #[test]

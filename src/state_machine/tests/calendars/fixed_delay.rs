@@ -5,13 +5,13 @@ use raftsman_domain::{
     RetryPolicy, RunId, Schedule, Timestamp,
 };
 
-use crate::Command;
 use crate::fixture::Fixture;
 use crate::restore::{MissedPolicy, Restore};
 use crate::schema::reply::Push;
 use crate::schema::row::{FinalState, SkipReason};
 use crate::tests::helpers::{operation, plain_job};
 use crate::tests::workflows::{job, step};
+use crate::{Command, ReadRows};
 
 const MINUTELY: RepeatSchedule = RepeatSchedule { interval: Millis::from_secs(60), count: None, first: None };
 
@@ -76,12 +76,12 @@ impl Poller {
     }
 
     fn next(&self) -> Option<u64> {
-        let next = self.it.machine.tables().periodic_row(self.job).unwrap()?.next_scheduled_time()?;
+        let next = self.it.machine.tables().periodic(self.job).unwrap()?.next_scheduled_time()?;
         Some(next.since(at(0)).get() / 1000)
     }
 
     fn has_ended(&self) -> bool {
-        self.it.machine.tables().periodic_row(self.job).unwrap().is_none()
+        self.it.machine.tables().periodic(self.job).unwrap().is_none()
     }
 
     fn update(&mut self, spec: &JobSpec) {

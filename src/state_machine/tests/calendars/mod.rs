@@ -19,7 +19,7 @@ use crate::schema::command::{JobPlan, JobRef, Plan, RequestKey, Submit, Update};
 use crate::schema::extension::PlanExtension;
 use crate::schema::reply::Rejection;
 use crate::tests::helpers::{cancel, operation, plain_job};
-use crate::{Command, Reply};
+use crate::{Command, ReadRows, Reply};
 
 fn at(secs: u64) -> Timestamp {
     Timestamp::from_millis(secs * 1000)
@@ -142,7 +142,7 @@ fn update_during_the_delay_runs_the_occurrence_once_and_not_early() {
     let (mut it, mut spec) = (fixture(), repeat_job(100_000));
     spec.extension.spread = Some(Millis::from_secs(86_400));
     let job = it.submit(spec).job;
-    let due = it.machine.tables().periodic_row(job).unwrap().unwrap().due_at().unwrap();
+    let due = it.machine.tables().periodic(job).unwrap().unwrap().due_at().unwrap();
     assert!(due > at(1000));
     let mut patch = JobPatch::default();
     patch.extension.spread = Some(None);
@@ -187,7 +187,7 @@ fn job_that_was_suspended_during_a_change_resumes_with_the_new_revision() {
     assert!(is_conflict(&it.run(set(None, None))));
     it.run(Command::Resume(operation(job)));
     assert_eq!(it.machine.tables().indexes().needs_plan().next(), Some(job));
-    assert_eq!(it.machine.tables().periodic_row(job).unwrap().unwrap().extension.calendar_revision, 2);
+    assert_eq!(it.machine.tables().periodic(job).unwrap().unwrap().extension.calendar_revision, 2);
     it.wait(10);
     assert_eq!(planned_times(&it, job), []);
 }
@@ -197,7 +197,7 @@ fn resume_during_the_delay_keeps_the_occurrence() {
     let (mut it, mut spec) = (fixture(), repeat_job(100_000));
     spec.extension.spread = Some(Millis::from_secs(86_400));
     let job = it.submit(spec).job;
-    let due = it.machine.tables().periodic_row(job).unwrap().unwrap().due_at().unwrap();
+    let due = it.machine.tables().periodic(job).unwrap().unwrap().due_at().unwrap();
     it.run(Command::suspend(operation(job)));
     it.now = due - Millis::from_secs(1);
     it.run(Command::Resume(operation(job)));
@@ -251,7 +251,7 @@ fn delayed_occurrences_keep_their_times_when_the_schedule_changes() {
         (spec.rely_on_previous_cycle, spec.extension.spread) = (true, Some(Millis::from_secs(86_400)));
         let job = it.submit(spec.clone()).job;
         it.run(plan(job, 1, 1000, &[1001, 1002, 1003, 1004], None));
-        let delay = it.machine.tables().periodic_row(job).unwrap().unwrap().extension.delay;
+        let delay = it.machine.tables().periodic(job).unwrap().unwrap().extension.delay;
         assert!(delay > Millis::from_secs(3));
         it.now = at(1003);
         (spec.on_conflict, spec.extension.end) = (OnConflict::Replace, Some(at(900_000)));
@@ -270,7 +270,7 @@ fn delayed_occurrences_keep_their_times_when_the_schedule_changes() {
                 reason: String::new(),
             })
         });
-        assert_eq!(it.machine.tables().job_row(job).unwrap().unwrap().revision, 2);
+        assert_eq!(it.machine.tables().job(job).unwrap().unwrap().revision, 2);
         for second in if spec.job_type() == JobType::Cron { 1001 } else { 1000 }..=1003 {
             it.now = at(second) + delay - Millis::new(1);
             it.wait(0);

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use raftsman_domain::ErrorOrigin;
 
-use crate::Key;
 use crate::fixture::Fixture;
 use crate::schema::codec::{decode_command, decode_row, encode_command, encode_row};
 use crate::schema::level::{FIRST, NEWEST};
 use crate::schema::row::Row;
+use crate::{Key, ReadRows};
 
 /// The fields of the origin `E,f,g,7` after their tag.
 const ORIGIN: [u8; 8] = [1, 1, b'E', 1, b'f', 1, b'g', 7];
@@ -36,7 +36,7 @@ fn origin_has_fixed_bytes_in_the_log_and_the_tables() {
     let origin = ErrorOrigin { type_name: "E".into(), file: "f".into(), function: "g".into(), line: 7 };
     let tables = it.machine.tables();
     let [success, failure] =
-        ["2.0/0", "2.1/0"].map(|run| tables.finished_run(run.parse().unwrap()).unwrap().unwrap());
+        ["2.0/0", "2.1/0"].map(|run| tables.history_row(run.parse().unwrap()).unwrap().unwrap());
     assert!(success.extension.allocated().is_none());
     assert_eq!(failure.extension.error_origin, Some(Arc::new(origin)));
     let (from, to) = Key::alarms();
@@ -53,6 +53,6 @@ fn origin_is_not_stored_below_level_18() {
     let mut it = executing_at(17);
     let entry = it.parse("at 0 complete 3.0 failed origin=E,f,g,7");
     it.apply(entry);
-    let failure = it.machine.tables().finished_run("2.0/0".parse().unwrap()).unwrap().unwrap();
+    let failure = it.machine.tables().history_row("2.0/0".parse().unwrap()).unwrap().unwrap();
     assert_eq!(failure.extension.error_origin, None);
 }

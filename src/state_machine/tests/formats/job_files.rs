@@ -5,7 +5,7 @@ use std::sync::Arc;
 use expect_test::expect;
 use raftsman_domain::{GateLimits, JobSet, JobSpec, Step, Timestamp, Workflow};
 
-use crate::query::job_set::work_hash;
+use crate::rules::job_set::work_hash;
 use crate::schema::calendar::{CalendarRow, SetCalendar, SetCalendarExtension};
 use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{Command, RequestKey};

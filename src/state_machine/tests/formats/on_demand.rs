@@ -2,11 +2,11 @@
 
 use expect_test::expect;
 
-use crate::Key;
 use crate::fixture::Fixture;
 use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::level::{COMPOSITION, WORKFLOWS};
 use crate::tests::helpers::plain_job;
+use crate::{Key, ReadRows};
 
 #[test]
 fn on_demand_job_has_its_released_bytes() {

@@ -7,7 +7,7 @@ use super::{
     only_result, priority, real_time, results, set, trigger_at, with_priority, with_secret,
 };
 use crate::fixture::Fixture;
-use crate::query::job_set::plan_job;
+use crate::rules::job_set::plan_job;
 use crate::schema::command::{DeleteGroup, JobPlan, Plan};
 use crate::schema::job_set::ApplyOutcome::{Created, Ended, Refused, Unchanged, Updated};
 use crate::schema::job_set::{ApplyJobs, ApplyRefusal};
@@ -281,7 +281,7 @@ fn a_secret_without_a_value_keeps_the_stored_one() {
 #[test]
 fn the_definition_hash_never_changes() {
     let specs = [real_time(), with_secret(&cron(), "s"), every_minute(), trigger_at(START_MS)];
-    let hashes = specs.map(|spec| crate::query::job_set::definition_hash(&spec));
+    let hashes = specs.map(|spec| crate::rules::job_set::definition_hash(&spec));
     assert_eq!(
         hashes,
         [13033223957670273938, 17246440433181856947, 11523153908177032366, 3193182740688480857]

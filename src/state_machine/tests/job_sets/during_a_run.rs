@@ -11,7 +11,7 @@ use crate::schema::level::{CHECKPOINTS, NEWEST, PLANS};
 use crate::schema::reply::Rejection;
 use crate::tests::helpers::cancel;
 use crate::tests::workflows::{fan_out, step, workflow};
-use crate::{Command, Reply};
+use crate::{Command, ReadRows, Reply};
 
 fn version(payload: &'static str) -> JobSpec {
     JobSpec { payload: payload.into(), ..real_time() }

@@ -26,13 +26,13 @@ use raftsman_domain::{
 };
 
 use crate::fixture::Fixture;
-use crate::query::job_set::StoredJob;
+use crate::rules::job_set::StoredJob;
 use crate::schema::command::{Complete, Completion, RequestKey, Submit};
 use crate::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, JobDefinition, PruneJobs};
 use crate::schema::reply::{Push, SubmitReply};
 use crate::schema::row::JobRow;
 use crate::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
-use crate::{Command, Key, Reply};
+use crate::{Command, Key, ReadRows, Reply};
 
 const START_MS: u64 = 1_000_000;
 const MINUTE_MS: u64 = 60_000;
@@ -101,11 +101,11 @@ impl Fixture {
         self.advance_ms(YEAR_MS);
         self.run(Command::Expire);
         self.run(Command::Expire);
-        assert_eq!(self.machine.tables().job_row(job).unwrap(), None);
+        assert_eq!(self.machine.tables().job(job).unwrap(), None);
     }
 
     fn job(&self, job: JobId) -> Arc<JobRow> {
-        self.machine.tables().job_row(job).unwrap().unwrap()
+        self.machine.tables().job(job).unwrap().unwrap()
     }
 
     fn is_active(&self, job: JobId) -> bool {

@@ -11,7 +11,7 @@ use crate::schema::command::{RequestKey, Retry, RetryFrom, RetryTarget, Trigger}
 use crate::schema::level::{CHECKPOINTS, NEWEST, V0_1_3};
 use crate::schema::reply::Rejection;
 use crate::tests::helpers::operation;
-use crate::{Command, Reply};
+use crate::{Command, ReadRows, Reply};
 
 pub(super) fn trigger_with(job: JobId, param: &str) -> Command {
     let params = BTreeMap::from([(param.to_owned(), "monday".to_owned())]);

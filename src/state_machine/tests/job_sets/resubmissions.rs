@@ -10,7 +10,7 @@ use crate::schema::row::FinalState;
 use crate::tests::helpers::{cancel, operation};
 use crate::tests::restore;
 use crate::tests::workflows::step;
-use crate::{MissedPolicy, RunState};
+use crate::{MissedPolicy, ReadRows, RunState};
 
 /// Returns the execution of a job that has been cancelled.
 fn cancelling(spec: &JobSpec) -> (Fixture, Push) {
@@ -133,7 +133,7 @@ fn restore_treats_the_waiting_job_as_overdue() {
             let (skipped, _) = restore::restored(&mut it, MissedPolicy::Skip);
             assert!(matches!(skipped.tables().run(run).unwrap().unwrap().state, RunState::Ended(_)));
             let (held, _) = restore::restored(&mut it, MissedPolicy::Hold);
-            assert!(held.tables().job_row(run.job).unwrap().unwrap().is_held());
+            assert!(held.tables().job(run.job).unwrap().unwrap().is_held());
         }
     }
 }

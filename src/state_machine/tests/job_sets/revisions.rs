@@ -7,7 +7,7 @@ use super::{apply, cron, priority, set, submit, with_priority, with_secret};
 use crate::fixture::Fixture;
 use crate::schema::level::{EXTENSIONS, NEWEST};
 use crate::tests::helpers::{operation, update};
-use crate::{Command, Key};
+use crate::{Command, Key, ReadRows};
 
 fn retained(it: &Fixture, job: JobId) -> Vec<u32> {
     let number = |(key, _)| match key {

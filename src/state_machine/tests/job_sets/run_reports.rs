@@ -12,7 +12,7 @@ use crate::schema::level::{PLANS, URL_JOBS};
 use crate::schema::row::Row;
 use crate::schema::target::{REPORTS_MAX, REPORTS_PER_SOURCE_MAX, SetTarget, TargetFormat, TargetRow};
 use crate::tests::helpers::round_trip;
-use crate::{Command, Key};
+use crate::{Command, Key, ReadRows};
 
 fn set_target(name: &str, edit: impl FnOnce(&mut TargetRow)) -> Command {
     let mut target = webhook();

@@ -4,7 +4,7 @@ use raftsman_domain::{Action, JobId, JobSpec, Millis, OnConflict, RepeatSchedule
 
 use super::{MINUTE_MS, cron, every_minute, priority, prune, real_time, set, submit};
 use crate::fixture::Fixture;
-use crate::query::schedule_set::Declared;
+use crate::rules::schedule_set::Declared;
 use crate::schema::job_set::ApplyOutcome;
 use crate::schema::level::{NEWEST, SCHEDULE_SETS, V0_1_3};
 use crate::schema::schedule_set::{ChangeScheduleSet, Declarer, MembershipChange, ScheduleRef};

@@ -10,7 +10,7 @@ use crate::schema::level::{EXTENSIONS, NEWEST};
 use crate::schema::reply::Rejection;
 use crate::schema::row::Row;
 use crate::schema::target::{SetTarget, TARGETS_MAX};
-use crate::{Command, Key, Reply};
+use crate::{Command, Key, ReadRows, Reply};
 
 pub(super) fn set_target(name: &str, exists: bool) -> Command {
     Command::SetTarget(SetTarget { name: AlarmTarget::new(name).unwrap(), target: exists.then(webhook) })

@@ -9,14 +9,15 @@ use raftsman_domain::{
 
 use super::every_minute;
 use crate::fixture::Fixture;
-use crate::query::backfills::{backfill_job, description, unsettled_from};
+use crate::rules::backfills::{backfill_job, description};
 use crate::schema::command::{RequestKey, Retry, RetryFrom, RetryTarget, Trigger};
 use crate::schema::level::{CHECKPOINTS, COMPOSITION, HISTORY_BYTES, NEWEST, PLANS, Rule, V0_1_3};
 use crate::schema::reply::Rejection;
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{cancel, operation};
 use crate::tests::workflows::{step, workflow};
-use crate::{Command, Reply};
+use crate::views::backfills::unsettled_from;
+use crate::{Command, ReadRows, Reply};
 
 /// Returns a job whose first three runs are dead, and their scheduled times.
 fn with_dead_runs(level: u32) -> (Fixture, JobId, [Timestamp; 3]) {
@@ -42,7 +43,7 @@ fn backfill(it: &mut Fixture, job: JobId, times: &[Timestamp]) -> RunId {
 
 pub(super) fn parallel_backfill(it: &mut Fixture, job: JobId, times: &[Timestamp], parallel: u32) -> RunId {
     let (tables, range) = (it.machine.tables(), times[0]..times[times.len() - 1] + Millis::new(1));
-    let source = Arc::clone(&tables.job_row(job).unwrap().unwrap().spec);
+    let source = Arc::clone(&tables.job(job).unwrap().unwrap().spec);
     let fan_out =
         FanOut { children: Children::PlannedTimes(Arc::new(times.to_vec())), parallel, tolerate: 0 };
     let mut spec = backfill_job(&source, tables.backfill_task_id((job, &source), &range).unwrap(), fan_out);
@@ -323,7 +324,7 @@ fn active_runs_and_backfills_cover_their_times_even_after_a_move() {
     let (mut it, job, times) = with_dead_runs(NEWEST);
     let covered = |it: &Fixture| {
         let (tables, range) = (it.machine.tables(), Timestamp::ZERO..Timestamp::MAX);
-        let row = tables.job_row(job).unwrap().unwrap();
+        let row = tables.job(job).unwrap().unwrap();
         let covered = tables.covered_times((job, &row.spec), &range).unwrap().unwrap();
         (Vec::from_iter(covered.succeeded), Vec::from_iter(covered.in_progress))
     };
@@ -388,7 +389,7 @@ fn success_from_before_the_job_existed_may_stand_for_a_moved_time() {
     it.finish(run);
     let moved = |it: &Fixture| {
         let (tables, range) = (it.machine.tables(), Timestamp::ZERO..Timestamp::MAX);
-        let row = tables.job_row(job).unwrap().unwrap();
+        let row = tables.job(job).unwrap().unwrap();
         let covered = tables.covered_times((job, &row.spec), &range).unwrap().unwrap();
         [(before(110), range.start..before(50)), (before(50), before(109)..range.end)]
             .map(|(time, window)| covered.moved_success(&row, time, window))
@@ -404,7 +405,7 @@ fn a_suspended_job_keeps_the_time_that_a_resume_would_run() {
         let (job, time) = (it.submit(spec).job, it.now);
         it.run(Command::suspend(operation(job)));
         it.wait(if is_delay_over { 30 } else { 0 });
-        let row = it.machine.tables().periodic_row(job).unwrap().unwrap();
+        let row = it.machine.tables().periodic(job).unwrap().unwrap();
         assert_eq!(time < unsettled_from(&row, it.now).unwrap(), is_delay_over);
     }
 }

@@ -16,7 +16,7 @@ use crate::schema::row::{FinalState, SkipReason};
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{cancel, operation, plain_job, terminate};
 use crate::tests::workflows::{job, step};
-use crate::{Command, Reply};
+use crate::{Command, ReadRows, Reply};
 
 fn deploy() -> JobSpec {
     JobSpec { on_conflict: OnConflict::Replace, ..plain_job("deploy") }.into_on_demand()
@@ -75,7 +75,7 @@ fn job_outlives_its_runs_until_it_is_cancelled() {
     assert_eq!(it.final_state(waiting), FinalState::Cancelled);
     assert!(matches!(it.run(Command::trigger(operation(job))), Reply::Rejected(_)));
     it.wait(40 * 86_400);
-    assert!(it.machine.tables().job_row(job).unwrap().is_none());
+    assert!(it.machine.tables().job(job).unwrap().is_none());
 }
 
 #[test]

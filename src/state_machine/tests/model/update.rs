@@ -178,7 +178,7 @@ impl Job {
         let number = self.next_number.saturating_sub(1);
         let mut last = self.runs.get(&number);
         if Rule::EndedSchedulesShowTheirLastRun.applies_at(level) && last.is_some_and(is_passed_over) {
-            let earlier = (0..number).rev().take(crate::query::job_view::SKIPPED_ROWS_MAX);
+            let earlier = (0..number).rev().take(crate::rules::job_view::SKIPPED_ROWS_MAX);
             last =
                 earlier.filter_map(|number| self.runs.get(&number)).find(|run| !is_passed_over(run)).or(last);
         }

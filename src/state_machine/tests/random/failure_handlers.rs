@@ -3,8 +3,8 @@
 use raftsman_domain::{Action, JobSpec, Kind, RunId};
 
 use super::{Mix, Rng, Setup, Simulation, run_seed, run_seeds};
-use crate::Command;
 use crate::schema::command::{Complete, RequestKey, Retry, RetryFrom, RetryTarget};
+use crate::{Command, ReadRows};
 
 pub(super) const HANDLER_KIND: &str = "failed";
 

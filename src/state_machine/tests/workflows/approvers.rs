@@ -20,7 +20,7 @@ use crate::schema::row::FinalState;
 use crate::schema::token::{NewToken, SetToken};
 use crate::schema::workflow::{Decision, StepChoices, Verdict};
 use crate::tests::helpers::{cancel, operation, round_trip, terminate};
-use crate::{Command, Envelope, Reply};
+use crate::{Command, Envelope, ReadRows, Reply};
 
 const APPROVERS: &str = "(ann, eve@example.com)";
 

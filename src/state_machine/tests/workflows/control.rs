@@ -8,7 +8,7 @@ use crate::schema::reply::OperationReply;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{cancel, dispatch, operation, pushes};
-use crate::{Command, MissedPolicy, Reply, Restore};
+use crate::{Command, MissedPolicy, ReadRows, Reply, Restore};
 
 /// A tree of three levels with 120 leaves, which takes several entries to create.
 fn large_tree() -> JobSpec {
@@ -102,7 +102,7 @@ fn a_tree_that_is_suspended_or_held_survives_a_restore_and_waits_for_a_resume() 
             it.run(Command::suspend(operation(root.job)));
         }
         restore(&mut it, missed);
-        let is_held = it.machine.tables().job_row(root.job).unwrap().unwrap().is_held();
+        let is_held = it.machine.tables().job(root.job).unwrap().unwrap().is_held();
         assert_eq!(is_held, missed == MissedPolicy::Hold);
         it.connect("w");
         assert!((0..5).all(|_| it.dispatch().is_empty()));

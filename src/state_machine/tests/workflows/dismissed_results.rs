@@ -5,7 +5,7 @@ use raftsman_domain::{Action, JobSpec, Millis, RepeatSchedule, RunId, Schedule};
 
 use super::{job, step};
 use crate::fixture::Fixture;
-use crate::query::failures::FailureState;
+use crate::rules::failures::FailureState;
 use crate::schema::command::Complete;
 use crate::schema::level::V0_1_3;
 use crate::schema::row::{FinalState, Row};

@@ -3,10 +3,10 @@
 use raftsman_domain::{Action, Children, FanOut, JobSpec, Millis, SpawnTarget};
 
 use super::{job, step, workflow};
-use crate::Command;
 use crate::fixture::Fixture;
 use crate::schema::level::{NEWEST, SCHEDULE_SETS};
 use crate::tests::helpers::{operation, plain_job};
+use crate::{Command, ReadRows};
 
 /// Runs the job once. Each execution takes two seconds, and one that may return a step does so.
 fn duration_of(spec: JobSpec, level: u32) -> Option<Millis> {

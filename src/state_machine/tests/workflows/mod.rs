@@ -36,7 +36,7 @@ use crate::schema::limits::Limits;
 use crate::schema::reply::Push;
 use crate::schema::workflow::{Emit, StepChoices, StepState, WorkflowId, WorkflowRow};
 use crate::tests::helpers::{completion, plain_job};
-use crate::{Command, Key, Reply};
+use crate::{Command, Key, ReadRows, Reply};
 
 /// A test that needs more entries than this for one run is stuck.
 const ROUNDS_MAX: usize = 3000;

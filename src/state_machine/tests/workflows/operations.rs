@@ -17,7 +17,7 @@ use crate::schema::reply::{Rejection, UpdateReply};
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{group, operation};
-use crate::{Command, Reply};
+use crate::{Command, ReadRows, Reply};
 
 const TEN_SECONDS: Option<Millis> = Some(Millis::from_secs(10));
 
@@ -234,7 +234,7 @@ fn an_operator_chooses_if_a_new_approval_would_repeat_work() {
     let retry = it.retry(root, StepChoices { skip: vec![name("review")], rerun: Vec::new() });
     assert_eq!(steps_of(&it.finish(retry)), ["mail"]);
     (0..6).for_each(|_| it.wait(400 * 24 * 3600));
-    assert_eq!((it.machine.tables().job_row(root.job).unwrap(), it.tree_rows()), (None, 0));
+    assert_eq!((it.machine.tables().job(root.job).unwrap(), it.tree_rows()), (None, 0));
 }
 
 #[test]

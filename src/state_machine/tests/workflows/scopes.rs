@@ -9,7 +9,7 @@ use raftsman_domain::{
 
 use crate::Command;
 use crate::fixture::Fixture;
-use crate::query::backfills;
+use crate::rules::backfills;
 use crate::schema::command::{RequestKey, Submit, Trigger};
 use crate::schema::guard::Guard;
 use crate::tests::helpers::{operation, update};

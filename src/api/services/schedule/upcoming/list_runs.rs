@@ -13,10 +13,10 @@ use raftsman_domain::{JobId, JobSpec, Position, RunId, Schedule, Timestamp};
 use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::dispatch::forecast::{Forecast, Occurrence};
 use raftsman_protocol::{duration, pb};
-use raftsman_state_machine::query::listing::upcoming::{
+use raftsman_state_machine::views::listing::upcoming::{
     DelayedRun, DueOrder, JobSelection, ScheduleBatch, StoredSchedule, WaitingRuns,
 };
-use raftsman_state_machine::{BaseError, ListCursor, Rows, StateMachine, Tables, Waiter};
+use raftsman_state_machine::{BaseError, ListCursor, ReadRows, Rows, StateMachine, Tables, Waiter};
 use tonic::{Request, Status};
 
 use super::{

@@ -14,10 +14,10 @@ use raftsman_jobtracker::CallerContext;
 use raftsman_jobtracker::dispatch::cron_planner::UnplannedJob;
 use raftsman_jobtracker::dispatch::forecast::{Conditions, CurrentRun, Forecast, Occurrence};
 use raftsman_protocol::{pb, read_timestamp, timestamp};
-use raftsman_state_machine::query::listing::upcoming::{JobSelection, StoredSchedule};
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState, FinalState, Hold, JobRow};
 use raftsman_state_machine::schema::run_summary::RunSummaryRow;
-use raftsman_state_machine::{BaseError, JobFilter, Rows, RunState};
+use raftsman_state_machine::views::listing::upcoming::{JobSelection, StoredSchedule};
+use raftsman_state_machine::{BaseError, JobFilter, ReadRows, Rows, RunState};
 use tonic::Status;
 
 use crate::services::job::listing::FilterErrors;

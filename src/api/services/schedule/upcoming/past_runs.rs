@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use raftsman_domain::presentation::error_line;
 use raftsman_domain::{RunId, Timestamp};
 use raftsman_protocol::{pb, timestamp};
-use raftsman_state_machine::query::listing::upcoming::StoredSchedule;
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::schema::run_summary::RunSummaryRow;
+use raftsman_state_machine::views::listing::upcoming::StoredSchedule;
 use raftsman_state_machine::{BaseError, Order, Rows, RunState, RunView};
 
 use super::{Window, executing_since};

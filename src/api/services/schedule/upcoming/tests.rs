@@ -10,7 +10,6 @@ use raftsman_domain::{
 };
 use raftsman_jobtracker::dispatch::cron_planner::plan;
 use raftsman_state_machine::fixture::Fixture;
-use raftsman_state_machine::query::listing::upcoming::BATCH_JOBS_MAX;
 use raftsman_state_machine::schema::calendar::SetCalendar;
 use raftsman_state_machine::schema::command::{
     Complete, Completion, Dispatch, JobOperation, JobRef, PauseQueue, Plan, RequestKey, Submit, Suspend,
@@ -18,7 +17,8 @@ use raftsman_state_machine::schema::command::{
 };
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::{Row, SkipReason};
-use raftsman_state_machine::{Command, Key, Reply};
+use raftsman_state_machine::views::listing::upcoming::BATCH_JOBS_MAX;
+use raftsman_state_machine::{Command, Key, ReadRows, Reply};
 use raftsman_test_seeds::Seeds;
 
 use super::list_runs::Listing;

@@ -7,9 +7,9 @@ use raftsman_domain::presentation::job_name;
 use raftsman_domain::{JobId, JobSpec, Millis, Timestamp};
 use raftsman_jobtracker::JobTracker;
 use raftsman_protocol::{duration, pb, timestamp};
-use raftsman_state_machine::query::listing::set_members::MemberKey;
-use raftsman_state_machine::query::listing::upcoming::{JobSelection, ScheduleBatch, StoredSchedule};
-use raftsman_state_machine::{BaseError, Rows};
+use raftsman_state_machine::views::listing::set_members::MemberKey;
+use raftsman_state_machine::views::listing::upcoming::{JobSelection, ScheduleBatch, StoredSchedule};
+use raftsman_state_machine::{BaseError, ReadRows, Rows};
 use tonic::{Request, Status};
 
 use super::past_runs::past_runs;
@@ -119,7 +119,7 @@ impl Timeline {
         let has_more = places.len() > self.rows_max;
         places.truncate(self.rows_max);
         for id in places.iter().map(|place| place.job) {
-            if let (Some(job), Some(row)) = (rows.job_row(id)?, rows.periodic_row(id)?) {
+            if let (Some(job), Some(row)) = (rows.job(id)?, rows.periodic(id)?) {
                 page.rows.push(self.row(rows, &StoredSchedule { id, job, row })?);
             }
         }

@@ -10,7 +10,7 @@ use raftsman_state_machine::schema::command::{Cancel, JobRef, RequestKey, Termin
 use raftsman_state_machine::schema::gate::GateChange;
 use raftsman_state_machine::schema::level::NEWEST;
 use raftsman_state_machine::schema::row::ActiveState;
-use raftsman_state_machine::{Command, Tables};
+use raftsman_state_machine::{Command, ReadRows, Tables};
 
 use super::super::subject::Target;
 use super::Case;

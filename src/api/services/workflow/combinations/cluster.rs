@@ -14,7 +14,7 @@ use raftsman_state_machine::schema::gate::{ChangeGate, GateChange};
 use raftsman_state_machine::schema::row::{ActiveRun, JobRow};
 use raftsman_state_machine::schema::workflow::{Emit, WorkflowId};
 use raftsman_state_machine::{
-    Command, EmptyBaseStore, Envelope, LogEntry, Order, Reply, RunView, StateMachine,
+    Command, EmptyBaseStore, Envelope, LogEntry, Order, ReadRows, Reply, RunView, StateMachine,
 };
 
 use super::Case;
@@ -187,7 +187,7 @@ impl Cluster {
     }
 
     pub(super) fn job(&self, id: JobId) -> Option<Arc<JobRow>> {
-        self.machine.tables().job_row(id).unwrap()
+        self.machine.tables().job(id).unwrap()
     }
 
     /// Returns the runs of a job, newest first.

@@ -16,7 +16,7 @@ use raftsman_state_machine::schema::reply::{OperationReply, UpdateReply};
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::schema::schedule_set::{ChangeScheduleSet, MembershipChange, ScheduleRef};
 use raftsman_state_machine::schema::workflow::StepChoices;
-use raftsman_state_machine::{Command, Envelope, Reply, RunState, RunView};
+use raftsman_state_machine::{Command, Envelope, ReadRows, Reply, RunState, RunView};
 
 use super::checkpoints::{SIGNAL, WAIT, signal};
 use super::cluster::{APPROVER, Cluster, HOUR, name, submit};
@@ -98,7 +98,7 @@ impl Cluster {
             }
             Operation::Undeclare if self.machine.feature_level() < SCHEDULE_SETS => return,
             Operation::Undeclare => {
-                let revision = self.machine.tables().job_row(job).unwrap().map_or(0, |row| row.revision);
+                let revision = self.machine.tables().job(job).unwrap().map_or(0, |row| row.revision);
                 let jobs =
                     vec![ScheduleRef { node_group: name("trade"), task_id: name("subject"), job, revision }];
                 let join = ChangeScheduleSet {

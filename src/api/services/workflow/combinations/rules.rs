@@ -4,10 +4,10 @@ use std::fmt::Debug;
 
 use raftsman_domain::{JobId, RunId, Scope, When};
 use raftsman_protocol::pb;
-use raftsman_state_machine::Tables;
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::{ActiveRun, ActiveState};
 use raftsman_state_machine::schema::workflow::StepState;
+use raftsman_state_machine::{ReadRows, Tables};
 
 use super::super::explainer::Explainer;
 use super::super::subject::{Target, oldest_children};

@@ -8,7 +8,7 @@ use raftsman_state_machine::schema::command::{
 };
 use raftsman_state_machine::schema::extension::OnlineExtension;
 use raftsman_state_machine::schema::gate::GateChange;
-use raftsman_state_machine::{Command, GateCause, Reply, Tables};
+use raftsman_state_machine::{Command, GateCause, ReadRows, Reply, Tables};
 
 use super::cluster::{Cluster, MINUTE, name, submit};
 use super::operations::Operation;
@@ -165,7 +165,7 @@ impl Cluster {
 
     /// Starts a suspected poison job in another node group of the TaskTracker's process.
     fn quarantine_process(&mut self) {
-        let worker = self.machine.tables().tracker_row(&name("trade"), &name("worker")).unwrap().unwrap();
+        let worker = self.machine.tables().tracker(&name("trade"), &name("worker")).unwrap().unwrap();
         self.apply(submit(JobSpec::new(name("media"), name("poison"), name("poison"))));
         for incarnation in 1..=3 {
             let reply = self.apply(Command::TrackerOnline(TrackerOnline {

@@ -4,11 +4,11 @@
 use std::net::Ipv4Addr;
 
 use raftsman_domain::{AlarmRule, AlarmSubject, JobGate, JobId, NodeGroup, RunId};
-use raftsman_state_machine::query::failures::described_cause;
+use raftsman_state_machine::rules::failures::described_cause;
 use raftsman_state_machine::schema::alarm_delivery::Incident;
 use raftsman_state_machine::schema::job_alarm::AlarmJob;
 use raftsman_state_machine::schema::row::ActiveState;
-use raftsman_state_machine::{BaseError, RunState};
+use raftsman_state_machine::{BaseError, ReadRows, RunState};
 
 use super::super::snapshot::Snapshot;
 use super::{AlarmView, Role};
@@ -41,7 +41,7 @@ pub(super) fn of_breaker(snapshot: &Snapshot<'_>, alarm: &AlarmView) -> Result<O
         (AlarmRule::JobBlocked | AlarmRule::ApprovalPending | AlarmRule::SignalUnread, _) => None,
         _ if has_unknown_outcome(snapshot, job)? => None,
         _ => {
-            let gate = snapshot.rows.job_row(job.job)?.and_then(|row| row.spec.extension.gate.clone());
+            let gate = snapshot.rows.job(job.job)?.and_then(|row| row.spec.extension.gate.clone());
             let is_tripped = |gate: &JobGate| {
                 read_indexes(snapshot.indexes, |indexes| {
                     indexes

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman_domain::{AlarmId, AlarmRule, Millis};
-use raftsman_state_machine::query::failures::FailureState;
+use raftsman_state_machine::rules::failures::FailureState;
 use raftsman_state_machine::schema::alarm_delivery::{AlarmOccasion, Incident};
 use raftsman_state_machine::schema::command::AlarmsNotified;
 use raftsman_state_machine::schema::limits::ALARM_CHANGES_MAX;

@@ -11,7 +11,7 @@ use raftsman_state_machine::schema::alarm::AlarmReading;
 use raftsman_state_machine::schema::command::{AlarmChange, AlarmState, SetAlarms, SilenceAlarm};
 use raftsman_state_machine::schema::job_alarm::SetJobAlarms;
 use raftsman_state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
-use raftsman_state_machine::{Command, LogEntry};
+use raftsman_state_machine::{Command, LogEntry, ReadRows};
 
 use super::super::notification::tests::{job_failure, source};
 use super::super::schedule::Schedule;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use raftsman_domain::AlarmTarget;
 use raftsman_state_machine::schema::command::AlarmsNotified;
 use raftsman_state_machine::schema::target::RunReport;
-use raftsman_state_machine::{BaseError, Command, Rows};
+use raftsman_state_machine::{BaseError, Command, ReadRows, Rows};
 
 use super::SendError;
 use super::run_log::{self, Tail};

@@ -1,8 +1,8 @@
 //! Tests which failures share a problem, and which runs its selection has.
 
 use raftsman_domain::ErrorOrigin;
-use raftsman_state_machine::query::failures::FailureSelection;
 use raftsman_state_machine::schema::extension::CompletionExtension;
+use raftsman_state_machine::views::failure_selection::FailureSelection;
 use raftsman_state_machine::{JobFilter, JobListRequest, Order, Queue};
 
 use super::*;

@@ -1,7 +1,7 @@
 //! Tests what keeps a failure open, and what closes it.
 
 use raftsman_domain::{Backoff, RunOverrides};
-use raftsman_state_machine::query::backfills::{backfill_job, description};
+use raftsman_state_machine::rules::backfills::{backfill_job, description};
 use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, WriteCheckpoint};
 use raftsman_state_machine::schema::command::{
     JobOperation, Retry, RetryFrom, RetryTarget, Terminate, Trigger,

@@ -1,7 +1,7 @@
 //! Tests what becomes of the failures of a schedule that succeeds again.
 
 use raftsman_domain::CloseFailures;
-use raftsman_state_machine::query::failures::FailureState;
+use raftsman_state_machine::rules::failures::FailureState;
 use raftsman_state_machine::schema::command::{JobOperation, Retry, RetryFrom, RetryTarget};
 
 use super::*;

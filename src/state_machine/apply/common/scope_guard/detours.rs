@@ -9,8 +9,8 @@ use std::sync::Arc;
 use raftsman_domain::{JobId, JobSpec, OnConflict, RunId, Step, Timestamp, Workflow};
 
 use super::{all_steps, check_holder, foreign_job, jobs_reached_by, resolve};
-use crate::query::backfills::named_source;
-use crate::query::job_set::applied_job;
+use crate::rules::backfills::named_source;
+use crate::rules::job_set::applied_job;
 use crate::schema::command::{Retry, RetryTarget};
 use crate::schema::command_table::commands_with;
 use crate::schema::guard::Guard;
@@ -20,7 +20,7 @@ use crate::schema::reply::Rejection;
 use crate::schema::row::{FinalState, HistoryRow, Row};
 use crate::schema::workflow::StepChoices;
 use crate::tables::base_store::BaseError;
-use crate::{Command, Key, Rows, RunState};
+use crate::{Command, Key, ReadRows, Rows, RunState};
 
 type Verdict = Result<Option<Rejection>, BaseError>;
 
@@ -33,7 +33,7 @@ impl Guard {
     /// The job that the command names must already have passed its check, because the messages describe it.
     pub(super) fn check_detours(&self, rows: &Rows<'_>, command: &Command) -> Verdict {
         let id = command.target_job().map(|job| resolve(rows, &job)).transpose()?.flatten();
-        let row = id.map(|id| rows.job_row(id)).transpose()?.flatten();
+        let row = id.map(|id| rows.job(id)).transpose()?.flatten();
         match (command, id.zip(row.as_ref().map(|row| &*row.spec))) {
             (Command::Submit(submit), _) => {
                 let replacing = submit.jobs.iter().filter(|job| job.on_conflict == OnConflict::Replace);
@@ -106,7 +106,7 @@ impl Guard {
     /// A new run of a backfill copies its periodic job. Whoever may update an old backfill's description can choose that job.
     fn check_backfilled_job(&self, rows: &Rows<'_>, backfill: &JobSpec) -> Verdict {
         let source = named_source(backfill).filter(|_| rows.meta().feature_level >= COMPOSITION);
-        let Some(source) = source.map(|id| rows.job_row(id)).transpose()?.flatten() else { return Ok(None) };
+        let Some(source) = source.map(|id| rows.job(id)).transpose()?.flatten() else { return Ok(None) };
         let problem = "the token may not backfill the job that this backfill would copy; use a token for all of its steps";
         let is_denied = self.forbids_redefining(&source.spec) && !self.forbids_redefining(backfill);
         Ok(is_denied.then(|| Rejection::OutOfScope(problem.to_owned())))
@@ -117,7 +117,7 @@ impl Guard {
         let parent_of = |job: &JobSpec| job.extension.parent.as_ref().map(|parent| parent.run);
         let mut next = parent_of(child);
         while let Some(run) = next {
-            let Some(newest) = rows.job_row(run.job)? else { break };
+            let Some(newest) = rows.job(run.job)? else { break };
             let running = running_spec(rows, run)?;
             let rejection = running.iter().chain([&newest.spec]).find_map(|job| self.check_definition(job));
             if rejection.is_some() {

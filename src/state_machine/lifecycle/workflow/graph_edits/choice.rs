@@ -32,7 +32,7 @@ pub(crate) fn missing_choices(
     if !Rule::GraphEditsRepeatNoStep.applies_at(change.feature_level()) {
         return Ok(Vec::new());
     }
-    let (old, progress) = (change.definition(id)?, change.workflow(id)?);
+    let (old, progress) = (change.required_definition(id)?, change.required_workflow(id)?);
     if *old == *definition {
         return Ok(Vec::new());
     }
@@ -97,7 +97,7 @@ pub(crate) fn removed_steps(
     id: WorkflowId,
     definition: &Workflow,
 ) -> Result<Vec<StepName>, BaseError> {
-    let (old, progress) = (change.definition(id)?, change.workflow(id)?);
+    let (old, progress) = (change.required_definition(id)?, change.required_workflow(id)?);
     let mut removed = progress.extension.removed_steps.clone();
     for (step, row) in old.steps.iter().zip(&progress.steps) {
         // A group that remains keeps its own list.
@@ -120,12 +120,12 @@ fn done_names(
     if !is_work(step) || row.created != 1 || row.succeeded > 0 {
         return all_if(is_work(step) && may_have_succeeded(step, row));
     }
-    let child = change.child(id, row.slot, 0)?;
+    let child = change.required_child(id, row.slot, 0)?;
     let Some(node) = child.end.as_ref().and_then(|end| end.node) else {
         return all_if(child.extension.store.is_some());
     };
     let (id, mut done) = (WorkflowId { node, ..id }, Vec::new());
-    let (nested, progress) = (change.definition(id)?, change.workflow(id)?);
+    let (nested, progress) = (change.required_definition(id)?, change.required_workflow(id)?);
     if progress.returned.is_some() {
         return all_if(true);
     }

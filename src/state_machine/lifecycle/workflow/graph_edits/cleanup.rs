@@ -23,7 +23,9 @@ pub(crate) enum Preceding {
 impl Preceding {
     pub(crate) fn of(change: &Change<'_>, live: &ActiveRun) -> Result<Preceding, BaseError> {
         Ok(match &live.extension.child {
-            Some(link) if change.workflow(link.workflow)?.extension.cleanup_slots.contains(&link.slot) => {
+            Some(link)
+                if change.required_workflow(link.workflow)?.extension.cleanup_slots.contains(&link.slot) =>
+            {
                 Preceding::NewWork
             }
             Some(_) | None => Preceding::Nothing,
@@ -90,7 +92,7 @@ pub(crate) fn can_continue(
     let (Some(nested), Some(node)) = (&step.workflow, child.end.as_ref().and_then(|end| end.node)) else {
         return Ok(false);
     };
-    let progress = change.workflow(WorkflowId { node, ..id })?;
+    let progress = change.required_workflow(WorkflowId { node, ..id })?;
     let is_known = |step: &Step| step.when != When::Success || progress.step(&step.name).is_some();
     Ok(progress.returned.is_none() && nested.steps.iter().all(is_known))
 }

@@ -5,7 +5,7 @@
 use raftsman_domain::{Children, Step, Workflow};
 
 use crate::lifecycle::workflow::graph_edits::cleanup;
-use crate::query::work::step_edits::step_of;
+use crate::rules::work::step_edits::step_of;
 use crate::schema::level::Rule;
 use crate::schema::workflow::{ChildRow, RetryScope, StepRow, StepState, WorkflowId, WorkflowRow};
 use crate::tables::base_store::BaseError;
@@ -75,7 +75,7 @@ impl Gaps {
         if has_items || !self.reaches_into(change, step) {
             return Ok(false);
         }
-        let (old, progress) = (change.definition(id)?, change.workflow(id)?);
+        let (old, progress) = (change.required_definition(id)?, change.required_workflow(id)?);
         let new = match (&step.workflow, progress.returned) {
             (Some(nested), None) => nested,
             (None, Some(_)) if step.kind.is_some() => &old,
@@ -115,7 +115,7 @@ impl Gaps {
                     .is_some_and(|nested| is_edit || nested.all_steps().iter().any(tolerates)));
             }
             self.examined += 1;
-            let child = change.child(id, row.slot, index)?;
+            let child = change.required_child(id, row.slot, index)?;
             if self.in_child(change, id, step, &child)? {
                 return Ok(true);
             }

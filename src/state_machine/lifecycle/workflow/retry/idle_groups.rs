@@ -6,7 +6,7 @@ use raftsman_domain::{Step, StepName, Workflow};
 
 use super::gaps::Gaps;
 use super::{Carry, own_carry};
-use crate::query::work::step_edits::step_of;
+use crate::rules::work::step_edits::step_of;
 use crate::schema::level::Rule;
 use crate::schema::workflow::{RetryScope, StepChoices, StepState, WorkflowId};
 use crate::tables::base_store::BaseError;
@@ -49,7 +49,7 @@ impl Search {
         step: &Step,
     ) -> Result<bool, BaseError> {
         let Some(nested) = step.workflow.as_deref() else { return Ok(false) };
-        let progress = change.workflow(id)?;
+        let progress = change.required_workflow(id)?;
         let Some(row) = progress.step(&step.name) else { return Ok(false) };
         // A step that reads the group's result gets other input once the group has succeeded.
         let is_read = definition.steps.iter().flat_map(Step::data_sources).any(|name| *name == step.name);
@@ -62,7 +62,7 @@ impl Search {
         }
         self.children_left -= row.created;
         for index in 0..row.created {
-            let child = change.child(id, row.slot, index)?;
+            let child = change.required_child(id, row.slot, index)?;
             let is_idle = match child.steps_in(id) {
                 _ if child.has_succeeded() => !self.gaps.in_child(change, id, step, &child)?,
                 Some(steps) => self.has_nothing_left(change, steps, nested)?,
@@ -81,7 +81,7 @@ impl Search {
         id: WorkflowId,
         definition: &Workflow,
     ) -> Result<bool, BaseError> {
-        let (old, progress) = (change.definition(id)?, change.workflow(id)?);
+        let (old, progress) = (change.required_definition(id)?, change.required_workflow(id)?);
         if progress.returned.is_some() {
             return Ok(false);
         }

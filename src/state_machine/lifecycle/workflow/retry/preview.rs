@@ -5,7 +5,7 @@ use raftsman_domain::{Step, StepName, When, Workflow};
 use super::gaps::Gaps;
 use super::{Carry, carries};
 use crate::lifecycle::workflow::{data_flow, graph_edits};
-use crate::query::work::step_edits::step_of;
+use crate::rules::work::step_edits::step_of;
 use crate::schema::workflow::{RetryScope, StepChoices, WorkflowId};
 use crate::tables::base_store::BaseError;
 use crate::tables::transaction::Change;
@@ -46,7 +46,7 @@ fn risk_of_step(
     (step, carry): (&Step, Carry),
     workflows_left: &mut u32,
 ) -> Result<Option<String>, BaseError> {
-    let (old, progress) = (change.definition(id)?, change.workflow(id)?);
+    let (old, progress) = (change.required_definition(id)?, change.required_workflow(id)?);
     let Some((before, row)) = step_of(&old, &step.name).zip(progress.step(&step.name)) else {
         return Ok(None);
     };
@@ -62,7 +62,7 @@ fn risk_of_step(
     for index in 0..row.created {
         let Some(left) = workflows_left.checked_sub(1) else { break };
         *workflows_left = left;
-        let child = change.child(id, row.slot, index)?;
+        let child = change.required_child(id, row.slot, index)?;
         let continues =
             !child.has_succeeded() || Gaps::new(RetryScope::Edit).in_child(change, id, step, &child)?;
         if let Some(nested) = child.steps_in(id).filter(|_| continues)

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::query::steps::ChildOutcome;
+use crate::ReadRows;
+use crate::rules::steps::ChildOutcome;
 use crate::schema::level::Rule;
 use crate::schema::row::HistoryRow;
 use crate::schema::workflow::{ChildRow, ReplacedStep, StepRow, WorkflowId, WorkflowRow};
@@ -20,7 +21,7 @@ pub(crate) fn record(
     if !Rule::RetriedRunsKeepTheirSteps.applies_at(change.feature_level()) {
         return Ok(());
     }
-    let old = change.workflow(id)?;
+    let old = change.required_workflow(id)?;
     let Some(retried) = change.history_row(old.run)? else { return Ok(()) };
     let replaced = old.steps.iter().filter(|step| resumed.step(&step.name) != Some(step));
     let steps = replaced.map(|step| outcome(change, id, step)).collect::<Result<Vec<_>, _>>()?;

@@ -7,7 +7,8 @@ use std::ops::Range;
 use raftsman_domain::{Position, RunId};
 
 use super::{first_latest_of, runs_to_keep, steps, update};
-use crate::query::failures::{self, FailureState};
+use crate::ReadRows;
+use crate::rules::failures::{self, FailureState};
 use crate::schema::key::Key;
 use crate::schema::limits::KEPT_LOG_BYTES_MAX;
 use crate::schema::row::Row;
@@ -79,7 +80,7 @@ pub(super) fn is_kept_failure(change: &Change<'_>, run: RunId) -> Result<bool, B
         return Ok(true);
     }
     let Some(job) = change.job(run.job)? else { return Ok(false) };
-    Ok(failures::state(&|key| change.get(key), run, &row, &job.spec)? != FailureState::Closed)
+    Ok(failures::state(change, run, &row, &job.spec)? != FailureState::Closed)
 }
 
 /// Cleanup has so far purged only whole logs and lines before the end, so the rows from before this command will do.

@@ -10,6 +10,7 @@ pub(super) mod sweep;
 
 use raftsman_domain::{JobId, RunId};
 
+use crate::ReadRows;
 use crate::lifecycle::history_size;
 use crate::schema::effect::Effect;
 use crate::schema::key::Key;

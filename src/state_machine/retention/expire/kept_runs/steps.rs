@@ -3,6 +3,7 @@
 use raftsman_domain::{Position, RunId};
 
 use super::first_latest_of;
+use crate::ReadRows;
 use crate::schema::key::Key;
 use crate::schema::level::Rule;
 use crate::tables::base_store::BaseError;

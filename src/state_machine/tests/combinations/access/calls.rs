@@ -10,7 +10,7 @@ use raftsman_domain::{
 use super::coverage::{Call, TOKEN_CALLS};
 use super::definitions::{HANDLER, MARK, SECRET_NAME, SPAWN, group, plain_job, step, workflow};
 use super::world::{SIGNAL, World};
-use crate::query::backfills::{self, backfill_job};
+use crate::rules::backfills::{self, backfill_job};
 use crate::schema::checkpoint::Signal;
 use crate::schema::command::{
     Cancel, Dismiss, JobRef, RequestKey, Retry, RetryFrom, RetryTarget, RunRef, Submit, Suspend, Terminate,
@@ -21,7 +21,7 @@ use crate::schema::level::{CHECKPOINTS, Rule, V0_2_0};
 use crate::schema::schedule_set::{ChangeScheduleSet, MembershipChange, ScheduleRef};
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{cancel, operation, terminate};
-use crate::{Command, Order};
+use crate::{Command, Order, ReadRows};
 
 impl World {
     /// Returns a command and a description of its arguments. It prefers the calls that can succeed in the current state.
@@ -58,7 +58,7 @@ impl World {
                 let scope = self.token.guard().scope;
                 let is_outside = |job: &JobId| self.spec(*job).is_some_and(|spec| !scope.has_job(&spec));
                 let job = active.iter().map(|run| run.job).find(is_outside).unwrap_or(job);
-                let row = self.fixture.machine.tables().job_row(job).unwrap()?;
+                let row = self.fixture.machine.tables().job(job).unwrap()?;
                 let (node_group, task_id) = (row.spec.node_group.clone(), row.spec.task_id.clone());
                 let change = match self.fixture.machine.tables().set_member(&node_group, &task_id).unwrap() {
                     Some(_) => MembershipChange::Prune { undeclared_for: Millis::from_secs(1) },

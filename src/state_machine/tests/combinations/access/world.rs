@@ -24,7 +24,7 @@ use crate::schema::reply::{Push, Rejection, UpdateReply};
 use crate::schema::row::{ActiveRun, Row};
 use crate::schema::workflow::Emit;
 use crate::tests::helpers::{cancel, operation};
-use crate::{Command, Envelope, Key, Reply};
+use crate::{Command, Envelope, Key, ReadRows, Reply};
 
 const SLOTS: u32 = 16;
 pub(super) const SIGNAL: &str = "input";
@@ -250,7 +250,7 @@ impl World {
     fn pending_approvals(&self) -> Vec<(JobId, JobId)> {
         let pending = |(run, live): (RunId, Arc<ActiveRun>)| {
             let root = live.extension.child.as_ref()?.root.job;
-            let job = self.fixture.machine.tables().job_row(run.job).unwrap()?;
+            let job = self.fixture.machine.tables().job(run.job).unwrap()?;
             let waits = job.suspended.is_some() && !live.despite_suspend;
             (waits && job.spec.params.contains_key(CHECK)).then_some((run.job, root))
         };
@@ -268,7 +268,7 @@ impl World {
     }
 
     pub(super) fn spec(&self, job: JobId) -> Option<Arc<JobSpec>> {
-        self.fixture.machine.tables().job_row(job).unwrap().map(|row| Arc::clone(&row.spec))
+        self.fixture.machine.tables().job(job).unwrap().map(|row| Arc::clone(&row.spec))
     }
 
     fn note_new_roots(&mut self) {

@@ -10,7 +10,6 @@ use raftsman_domain::{
 };
 
 use crate::fixture::Fixture;
-use crate::query::lookup::LogEvent;
 use crate::schema::checkpoint::{CheckpointOperation, WriteCheckpoint};
 use crate::schema::command::{
     BizLog, Complete, Completion, Dispatch, ExecutionLines, Reclaim, ReclaimReason, RequestKey, Submit,
@@ -20,7 +19,8 @@ use crate::schema::reply::{OperationReply, Push, SubmitReply};
 use crate::schema::row::{FinalState, Row};
 use crate::schema::workflow::{Emit, StepRow};
 use crate::tests::helpers::{group, operation};
-use crate::{Command, Key, Reply};
+use crate::views::run_log::LogEvent;
+use crate::{Command, Key, ReadRows, Reply};
 
 /// The time at which every job is submitted.
 pub(super) const START: Timestamp = Timestamp::from_millis(86_400_000);
@@ -206,7 +206,7 @@ impl Cluster {
     /// Returns a step of a workflow that has ended.
     pub(super) fn step_row(&self, run: RunId, name: &str) -> StepRow {
         let tables = self.fixture.machine.tables();
-        let workflow = tables.workflow(tables.tree_owned_by(run).unwrap().unwrap()).unwrap().unwrap();
+        let workflow = tables.workflow(tables.tree_owner(run).unwrap().unwrap()).unwrap().unwrap();
         workflow.step(&name.parse().unwrap()).unwrap().clone()
     }
 

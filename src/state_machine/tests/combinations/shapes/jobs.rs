@@ -13,7 +13,7 @@ use super::cluster::{Cluster, Program, Programs, START, View, client_group, offe
 use super::differences::{self, Rule, Shape};
 use super::{Dice, Reached, first_difference};
 use crate::Command;
-use crate::query::backfills::backfill_job;
+use crate::rules::backfills::backfill_job;
 use crate::schema::checkpoint::CheckpointOperation;
 use crate::schema::level::{CHECKPOINTS, V0_2_0};
 use crate::schema::row::FinalState;

@@ -10,7 +10,7 @@ use crate::schema::row::{FinalState, HistoryRow};
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{cancel, operation, plain_job, terminate};
 use crate::tests::workflows::{job, nested, step};
-use crate::{Command, MissedPolicy, Restore};
+use crate::{Command, MissedPolicy, ReadRows, Restore};
 
 impl Fixture {
     pub(super) fn recover_after(&mut self, seconds: u64) {
@@ -20,7 +20,7 @@ impl Fixture {
     }
 
     pub(super) fn is_held(&self, run: RunId) -> bool {
-        self.machine.tables().job_row(run.job).unwrap().unwrap().is_held()
+        self.machine.tables().job(run.job).unwrap().unwrap().is_held()
     }
 }
 

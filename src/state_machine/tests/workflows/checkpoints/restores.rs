@@ -4,14 +4,14 @@ use raftsman_domain::{JobSpec, Step, When};
 
 use super::{every_minute, receive, signal_step, wait};
 use crate::fixture::Fixture;
-use crate::query::overdue::{Overdue, SnapshotState};
 use crate::schema::checkpoint::WaitState;
 use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{operation, plain_job};
 use crate::tests::workflows::{job, step};
-use crate::{Command, Key, MissedPolicy};
+use crate::views::overdue::{Overdue, SnapshotState};
+use crate::{Command, Key, MissedPolicy, ReadRows};
 
 fn shapes() -> [JobSpec; 2] {
     [plain_job("a"), job(vec![step("a", &[])])]

@@ -4,12 +4,12 @@ use raftsman_domain::checkpoint::limits::{NAMES_MAX, VALUE_BYTES_MAX};
 use raftsman_domain::{Action, JobPatch, JobSpec};
 
 use super::{Operation, assert_rejected, cursor, receive, result, wait, write};
-use crate::Reply;
 use crate::fixture::Fixture;
 use crate::schema::row::FinalState;
 use crate::schema::workflow::StepChoices;
 use crate::tests::helpers::{cancel, group, plain_job};
 use crate::tests::workflows::{job, name, step};
+use crate::{ReadRows, Reply};
 
 #[test]
 fn result_survives_a_lost_worker_which_is_then_fenced() {

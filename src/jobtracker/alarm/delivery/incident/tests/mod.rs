@@ -13,7 +13,7 @@ use raftsman_domain::{
     RunOverrides, Schedule, Timestamp,
 };
 use raftsman_state_machine::Command;
-use raftsman_state_machine::query::backfills::{backfill_job, description};
+use raftsman_state_machine::rules::backfills::{backfill_job, description};
 use raftsman_state_machine::schema::alarm::AlarmTransition;
 use raftsman_state_machine::schema::command::{
     AlarmDelivery, AlarmsNotified, Cancel, Dismiss, Drain, JobOperation, JobRef, OfflineReason, PauseQueue,

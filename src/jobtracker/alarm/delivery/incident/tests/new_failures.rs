@@ -2,6 +2,7 @@
 
 use raftsman_domain::RunId;
 use raftsman_domain::shell_command::SHELL_KIND;
+use raftsman_state_machine::ReadRows;
 use raftsman_state_machine::schema::command::RetryFrom;
 use raftsman_state_machine::schema::level::Rule;
 

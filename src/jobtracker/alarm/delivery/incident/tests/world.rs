@@ -16,7 +16,7 @@ use raftsman_state_machine::schema::command::{
 };
 use raftsman_state_machine::schema::extension::CompletionExtension;
 use raftsman_state_machine::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
-use raftsman_state_machine::{Command, LogEntry, Reply, Tables};
+use raftsman_state_machine::{Command, LogEntry, ReadRows, Reply, Tables};
 use serde_json::Value;
 
 use super::super::grouping;
@@ -137,7 +137,7 @@ impl World {
             labels: None,
         };
         self.apply(Command::TrackerOnline(online.clone()));
-        let row = self.tables().tracker_row(&online.node_group, &online.identity).unwrap().unwrap();
+        let row = self.tables().tracker(&online.node_group, &online.identity).unwrap().unwrap();
         self.sessions.insert(group.to_owned(), row.session);
     }
 
@@ -186,7 +186,7 @@ impl World {
         self.fixture.apply(LogEntry::new(self.now, commands));
         let mut results = Vec::new();
         for (execution, run) in self.tables().indexes().executing_after(None) {
-            let task = self.tables().job_row(run.job).unwrap().unwrap().spec.task_id.to_string();
+            let task = self.tables().job(run.job).unwrap().unwrap().spec.task_id.to_string();
             let exception = self.exceptions.get(&task);
             let error =
                 self.errors.iter().find(|(start, _)| task.starts_with(**start)).map(|(_, error)| *error);
