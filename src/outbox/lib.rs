@@ -1,7 +1,7 @@
 //! Turns each committed row of an application's outbox table into exactly one submit, and deletes the row.
 //!
 //! ```text
-//! table --read--> drain --FromOutbox--> log      the jobs and the ids of their rows, in one command
+//! table --read--> drain ----Submit----> log      the jobs and the ids of their rows, in one command
 //! table <-delete- drain                          after the commit
 //!                 drain -ConfirmOutbox-> log     after the deletion; the ids can now expire
 //! ```

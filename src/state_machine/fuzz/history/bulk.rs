@@ -1,4 +1,4 @@
-//! Generates the commands that act on many jobs, and the wrappers that the API adds.
+//! Generates the commands that act on many jobs, and the envelopes that the API gives them.
 
 use raftsman_domain::{Actor, JobId, Principal, RequestId, Scope, Timestamp};
 

@@ -1,5 +1,5 @@
 //! The rule of feature level 17 for a file that edits the steps of an ended one-shot workflow. Later levels do not use this
-//! file; their rule is in `query/work/step_edits.rs`.
+//! file; their rule is in `rules/work/step_edits.rs`.
 
 use raftsman_domain::{JobSpec, RunId, Step, When, Workflow};
 

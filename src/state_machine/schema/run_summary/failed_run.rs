@@ -1,4 +1,4 @@
-//! Decides from its history row alone whether a run has failed. `query::failures` decides whether that failure is open.
+//! Decides from its history row alone whether a run has failed. `rules::failures` decides whether that failure is open.
 
 use raftsman_domain::{JobSpec, RunId, Timestamp};
 use serde::{Deserialize, Serialize};

@@ -145,7 +145,7 @@ impl<'a> Change<'a> {
         self.meta.feature_level = level;
     }
 
-    /// The name of the command's caller, for revisions and approvals. It is empty unless a wrapper has set it.
+    /// The name of the command's caller, for revisions and approvals. It is empty unless the envelope names one.
     pub(crate) fn caller(&self) -> &str {
         &self.caller
     }
