@@ -459,13 +459,13 @@ pub struct ReadIndexResponse {
 /// Request message for PeerService.Forward.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForwardRequest {
-    /// The command, encoded with the log codec.
+    /// The command with its envelope, encoded with the log codec.
     #[prost(bytes = "bytes", tag = "1")]
     pub command: ::prost::bytes::Bytes,
     /// The time remaining until the caller's deadline, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub deadline_ms: u64,
-    /// The id by which retries are deduplicated, for a command that does not carry one itself. Otherwise empty.
+    /// The id by which retries are deduplicated. Only 0.2.0 sends it outside the envelope, like the next two fields.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
     /// A hash of the request's content. A retry has the same hash.
