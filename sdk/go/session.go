@@ -65,6 +65,9 @@ type session struct {
 	waitingPoll *pollRequest
 	// ended has the return reason of recent executions, or "" if they were completed.
 	ended recent[string]
+	// redelivered has the completed executions that the cluster has delivered again. It counts one as lost after a poll has listed it
+	// and later ones do not.
+	redelivered []string
 	// slots is the concurrency, which an operator can override.
 	slots int
 	// blocked counts the abandoned job functions that have not returned.
@@ -296,6 +299,7 @@ func (s *session) describe(number int) pollRequest {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	request.Running, request.Owed = append(sortedKeys(s.running), sortedKeys(s.returning)...), sortedKeys(s.owed)
+	request.Owed, s.redelivered = append(request.Owed, s.redelivered...), nil
 	request.Draining, request.Leave = s.isDraining, s.isDraining && s.isIdle()
 	request.Samples = s.samples.forPoll(time.Now(), request.Leave)
 	if !request.Leave {
@@ -361,6 +365,7 @@ func (s *session) accept(job *push) {
 	reason, hasEnded := s.ended.values[job.ID]
 	switch {
 	case hasEnded && reason == "":
+		s.redelivered = append(s.redelivered, job.ID)
 		return
 	case hasEnded:
 	case handler == nil:

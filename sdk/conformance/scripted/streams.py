@@ -49,6 +49,7 @@ class Session:
         self.hello = next(stream.requests)["hello"]
         self.sender = {name: self.hello.get(name) for name in ("node_group", "identity", "start_number")}
         self.held = {*self.hello.get("running", []), *self.hello.get("owed", [])}
+        self.answered: set[str] = set()
         self.stops_sent: set[str] = set()
         self.drain_sent = False
         self.has_lease = threading.Event()
@@ -100,9 +101,13 @@ class Session:
             if name == "heartbeat" and self.stream.node not in self.cluster.frozen:
                 self.stream.send({"heartbeat_ack": {"sequence": message["sequence"]}})
                 self.has_lease.set()
+                # A leader asks about an execution that the heartbeats omit, and then reclaims it.
+                self.held -= self.answered - set(message.get("running", []))
             elif name == "completed" and message.get("results"):
                 response = self.call("complete", {"results": message["results"]})
-                self.held -= {each["execution"] for each in response["answers"]}
+                answered = {each["execution"] for each in response["answers"]}
+                self.held -= answered
+                self.answered |= answered
                 if logs := self.cluster.trackers.report({"logs": message["results"]})["logs"]:
                     self.stream.send({"biz_logs_ack": {"executions": logs}})
                 self.stream.send({"completed_ack": response})

@@ -48,6 +48,8 @@ class Trackers:
         self.sessions: dict[str, Session] = {}
         # These executions are delivered once more, although polls list them.
         self.redelivered: set[str] = set()
+        # The results of these executions are called stale and are not stored, as a replaced leader of 0.2.0 does.
+        self.discarded: set[str] = set()
         # The polls of these identities fail.
         self.rejected: set[str] = set()
 
@@ -140,6 +142,10 @@ class Trackers:
         for job, execution in self.executions_of(request["identity"]):
             if execution.id in listed:
                 execution.arrived = True
+            elif execution.id in self.discarded and execution.arrived:
+                # The next leader does not know that the execution has ever arrived.
+                self.discarded.remove(execution.id)
+                execution.arrived = False
             elif execution.arrived:
                 self.jobs.requeue(job, counts_as_attempt=True)
             elif request.get("leave") or (execution.carried_after is None and (request.get("draining") or execution.stop)):
@@ -189,6 +195,8 @@ class Trackers:
         for result in request["results"]:
             held = (job for job, execution in self.executions_of(request["identity"]) if execution.id == result["execution"])
             job = next(held, None)
+            if result["execution"] in self.discarded:
+                job = None
             if job:
                 self.jobs.finish(job, result)
             answers.append({"execution": result["execution"], "outcome": "ACCEPTED" if job else "STALE"})

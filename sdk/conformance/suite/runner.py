@@ -446,6 +446,8 @@ class Runner:
                     self.variables[f"{value['task_id']}_again"] = cluster.jobs.dispatch_again(value).id
                 case "redeliver":
                     cluster.trackers.redelivered.add(value)
+                case "discard_result":
+                    cluster.trackers.discarded.add(value)
                 case "redeliver_feedback":
                     cluster.feedback.items[value].acknowledged = False
                 case "retry_feedback_after_failure":

@@ -94,6 +94,8 @@ export class Session {
   readonly #abandoned = new Set<Execution>();
   /** Recently ended executions, each with its reason if it was returned. */
   readonly #ended = new Recent<ReturnReason | undefined>();
+  /** Completed executions that the cluster has delivered again. It counts one as lost after a poll has listed it and later ones do not. */
+  readonly #redelivered: string[] = [];
   #limits = DEFAULT_LIMITS;
   /** The concurrency, which an operator can override. */
   #slots = 0;
@@ -171,7 +173,7 @@ export class Session {
   #nextPoll(number: number): Poll {
     const { member, runners, concurrency, labels } = this.settings;
     const running = [...this.#running.keys(), ...this.#reporter.returning.keys()];
-    const owed = [...this.#reporter.unacknowledged.keys()];
+    const owed = [...this.#reporter.unacknowledged.keys(), ...this.#redelivered.splice(0)];
     const [kinds, draining, leave] = [[...runners.keys()], this.#isDraining, this.#isDrained()];
     const secretKinds = kinds.filter((kind) => runners.get(kind)?.definition.defaults.secretPayload);
     const hasFallback = runners.has(OTHER_KINDS);
@@ -325,6 +327,7 @@ export class Session {
     if (this.#ended.has(id)) {
       const reason = this.#ended.get(id);
       if (reason) this.#return(id, reason);
+      else this.#redelivered.push(id);
     } else if (!runner) this.#return(id, "UNKNOWN_KIND");
     else if (this.#isDraining) this.#return(id, "DRAINING");
     else if (this.#running.size >= slots && [...this.#running.values()].filter((other) => !other.isBlocked).length >= slots)

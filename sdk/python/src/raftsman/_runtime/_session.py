@@ -119,6 +119,8 @@ class Session:
         self._ended: collections.OrderedDict[str, str | None] = collections.OrderedDict()
         #: The same for interrupted ones. Other jobs must not displace these, because a return can be lost after a long delay.
         self._interrupted: collections.OrderedDict[str, str | None] = collections.OrderedDict()
+        #: Completed executions that the cluster has delivered again. It counts one as lost after a poll has listed it and later ones do not.
+        self._redelivered: list[str] = []
         self._throttled_log = ThrottledLog()
         self._closed = threading.Event()
         #: Makes the watch thread act before its next tick. Unlike an event, this queue is safe in a signal handler.
@@ -258,6 +260,7 @@ class Session:
             draining = self._sent_draining = self._draining
             # A poll that is still in flight would open a new session after this one has left.
             leave = draining and not running and not unacknowledged and not self._polls
+            unacknowledged, self._redelivered = unacknowledged + self._redelivered, []
             offer = self._group.offer if self._group else self._usable_slots()
             self._sent_offer = offer
             number = self._poll_number = self._poll_number + 1
@@ -408,6 +411,8 @@ class Session:
         if execution in self._ended or execution in self._interrupted:
             if reason := self._ended.get(execution, "INTERRUPTED"):
                 self._reporter.queue_return(execution, reason)
+            else:
+                self._redelivered.append(execution)
             return
         function = self._functions.get(push["kind"]) or self._functions.get(None)
         if function is None:

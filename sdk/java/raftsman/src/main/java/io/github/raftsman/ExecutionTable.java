@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collection;
+import java.util.Collections;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -30,19 +31,18 @@ final class ExecutionTable {
     private final Map<String, Execution> running = new LinkedHashMap<>();
     private final Map<String, Completion> completions = new LinkedHashMap<>();
     /**
-     * Recently acknowledged executions, and whether each was dropped. A delayed poll response can list them again, and
-     * they must not run twice.
+     * Recently acknowledged executions. A delayed poll response can list them again, and they must not run twice.
      */
-    private final Map<String, Boolean> recentlyAcknowledged = new LinkedHashMap<String, Boolean>() {
+    private final Set<String> recentlyAcknowledged = Collections.newSetFromMap(new LinkedHashMap<String, Boolean>() {
         private static final long serialVersionUID = 1L;
 
         @Override
         protected boolean removeEldestEntry(Map.Entry<String, Boolean> eldest) {
             return size() > RECENTLY_ACKNOWLEDGED_MAX;
         }
-    };
+    });
 
-    /** Dropped executions that the cluster has delivered again. It reclaims them only after a poll has listed them. */
+    /** Ended executions that the cluster has delivered again. It reclaims them only after a poll has listed them. */
     private final Set<String> redelivered = new HashSet<>();
 
     /** The completions that the reporter has not taken yet. */
@@ -67,10 +67,10 @@ final class ExecutionTable {
     /** Adds a running execution. Returns false if it is a duplicate. */
     synchronized boolean add(Execution execution) {
         String token = execution.token;
-        if (recentlyAcknowledged.getOrDefault(token, false)) {
+        if (recentlyAcknowledged.contains(token)) {
             redelivered.add(token);
         }
-        if (running.containsKey(token) || completions.containsKey(token) || recentlyAcknowledged.containsKey(token)) {
+        if (running.containsKey(token) || completions.containsKey(token) || recentlyAcknowledged.contains(token)) {
             return false;
         }
         try {
@@ -133,7 +133,7 @@ final class ExecutionTable {
     void acknowledge(Collection<Completion> reported) {
         synchronized (this) {
             for (Completion completion : reported) {
-                recentlyAcknowledged.put(completion.token, completion.isDropped());
+                recentlyAcknowledged.add(completion.token);
                 completions.remove(completion.token);
             }
             notifyAll();
