@@ -496,8 +496,9 @@ impl Session {
         self.must_report_slots = true;
         self.add_lines(execution, lines, now);
         self.lines_due = self.lines_due.map(|_| now);
-        // An execution that failed before it noticed the stop request failed for its own reasons.
-        let cause = running.stopping.filter(|_| ended.interrupted);
+        // An execution that failed before it noticed the stop request failed for its own reasons. One that was interrupted without
+        // a request got the signal with which a service manager stops this TaskTracker.
+        let cause = ended.interrupted.then(|| running.stopping.unwrap_or(StopCause::Draining));
         let stopped_by_tasktracker = matches!(cause, Some(StopCause::CutOff | StopCause::Draining));
         if stopped_by_tasktracker && ended.outcome.action == Action::ExecuteException {
             self.interrupted.insert(execution);

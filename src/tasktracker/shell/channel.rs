@@ -72,6 +72,8 @@ pub(super) enum SupervisorReport {
     Ended {
         status: i32,
         alone: bool,
+        /// Whether the supervisor received SIGTERM during the run, and so probably the run's processes did too.
+        was_terminated: bool,
     },
     Remaining(Vec<Process>),
     /// All processes of the run have exited, so the supervisor can take the next run.

@@ -9,7 +9,7 @@ use super::Background;
 use super::output::OutputReader;
 use super::process_tree::{Detail, Process, describe_processes};
 use super::spawn::Processes;
-use crate::{BizLogger, JobContext};
+use crate::{BizLogger, JobContext, StopCause};
 
 /// How long the output may stay open after the command has ended.
 const OUTPUT_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -63,6 +63,11 @@ impl CommandRun {
             }
         };
         let stuck = if let Some(status) = output.during(ended).await? {
+            // A program that ends early on SIGTERM may exit with 0, although it has done only a part of its work.
+            if processes.was_terminated() {
+                self.context.stop.request_stop_within(StopCause::Draining, grace);
+                self.context.stop.mark_seen();
+            }
             if self.context.stop.checkpoints.is_used() {
                 self.context.checkpoints().end_waits();
             }

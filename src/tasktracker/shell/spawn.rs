@@ -60,6 +60,7 @@ pub(super) struct Processes {
     /// The exit status of the main process.
     status: Option<ExitStatus>,
     all_exited: bool,
+    was_terminated: bool,
     /// Removes the marker directory when the run ends.
     _marker: RunMarker,
 }
@@ -95,7 +96,14 @@ impl Processes {
             };
             channel.send(&SupervisorRequest::Run(Box::new(spec)), &options.files).await?;
             let parent = Parent::Supervisor(channel, Arc::clone(supervisors));
-            return Ok(Processes { parent, tree, status: None, all_exited: false, _marker: marker });
+            return Ok(Processes {
+                parent,
+                tree,
+                status: None,
+                all_exited: false,
+                was_terminated: false,
+                _marker: marker,
+            });
         }
         let [stdin, stdout, stderr] = options.files.map(Stdio::from);
         let mut command = Command::new(program);
@@ -112,6 +120,7 @@ impl Processes {
             tree,
             status: None,
             all_exited: false,
+            was_terminated: false,
             _marker: marker,
         })
     }
@@ -187,6 +196,11 @@ impl Processes {
         self.status
     }
 
+    /// Whether a service manager sent SIGTERM to the supervisor before the main process exited.
+    pub(super) fn was_terminated(&self) -> bool {
+        self.was_terminated
+    }
+
     /// Kills the main process group without waiting.
     pub(super) fn kill_group(&self) {
         if let Some(group) = self.group().filter(|_| !self.all_exited) {
@@ -216,7 +230,8 @@ impl Processes {
                         self.all_exited = true;
                         return Err(io::Error::from_raw_os_error(error));
                     }
-                    Some(SupervisorReport::Ended { status, alone }) => {
+                    Some(SupervisorReport::Ended { status, alone, was_terminated }) => {
+                        self.was_terminated = was_terminated;
                         (self.status, self.all_exited) = (Some(ExitStatus::from_raw(status)), alone);
                         return Ok(ProcessEvent::MainExited);
                     }

@@ -4,8 +4,8 @@
 //! It is the same binary in another role. As a child subreaper it adopts all orphaned descendants, so it
 //! knows every process of the run, including those that left the process group and cleared their environment,
 //! and it notices when the last one exits. When the TaskTracker dies for any reason, their socket closes and
-//! the supervisor stops the run. It ignores termination signals, which a service manager sends to all
-//! processes of a service. It serves one run at a time and is reused, so starting a run does not require a
+//! the supervisor stops the run. It survives termination signals, which a service manager sends to all
+//! processes of a service, and reports that its run has then been asked to stop. It serves one run at a time and is reused, so starting a run does not require a
 //! new supervisor.
 
 use std::io;
@@ -51,11 +51,11 @@ async fn supervise() -> io::Result<()> {
     set_child_subreaper(Some(getpid()))?;
     rustix::thread::set_name(c"job-keeper")?;
     // Install handlers for these signals in order to ignore them.
-    let _ignored_signals =
-        [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup(), SignalKind::quit()]
-            .map(listen)
-            .into_iter()
-            .collect::<io::Result<Vec<_>>>()?;
+    let _ignored_signals = [SignalKind::interrupt(), SignalKind::hangup(), SignalKind::quit()]
+        .map(listen)
+        .into_iter()
+        .collect::<io::Result<Vec<_>>>()?;
+    let mut terminations = listen(SignalKind::terminate())?;
     let mut children = listen(SignalKind::child())?;
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let parent_is_init = getppid() == Some(Pid::INIT);
@@ -77,6 +77,9 @@ async fn supervise() -> io::Result<()> {
             }
         };
         let event = tokio::select! {
+            // The signal must be noted before the exit that it has caused.
+            biased;
+            _ = terminations.recv() => Event::Terminated,
             request = request => Event::Request(request),
             _ = children.recv() => Event::ChildEnded,
             () = grace_expired => Event::GraceExpired,
@@ -84,6 +87,7 @@ async fn supervise() -> io::Result<()> {
         let reports = match event {
             Event::Request(Some(request)) => supervisor.handle_request(request),
             Event::Request(None) => supervisor.handle_disconnect(),
+            Event::Terminated => supervisor.note_termination(),
             Event::ChildEnded => supervisor.reap(),
             Event::GraceExpired => supervisor.kill(),
         };
@@ -94,6 +98,7 @@ async fn supervise() -> io::Result<()> {
 
 enum Event {
     Request(Option<SupervisorRequest>),
+    Terminated,
     ChildEnded,
     GraceExpired,
 }
@@ -110,6 +115,8 @@ struct Supervisor {
 struct SupervisedRun {
     main: Pid,
     has_ended: bool,
+    /// Whether the supervisor received SIGTERM during the run.
+    was_terminated: bool,
     directory: String,
     orphan_grace: Duration,
     may_stay: bool,
@@ -159,6 +166,7 @@ impl Supervisor {
         self.run = Some(SupervisedRun {
             main,
             has_ended: false,
+            was_terminated: false,
             directory: begin.directory,
             orphan_grace: begin.orphan_grace,
             may_stay: begin.may_stay,
@@ -166,6 +174,13 @@ impl Supervisor {
             killed_since: None,
         });
         vec![SupervisorReport::Started(main.as_raw_nonzero().get())]
+    }
+
+    fn note_termination(&mut self) -> Vec<SupervisorReport> {
+        if let Some(run) = &mut self.run {
+            run.was_terminated = true;
+        }
+        Vec::new()
     }
 
     /// Reaps all children that have exited, which may include the main process.
@@ -186,12 +201,12 @@ impl Supervisor {
         };
         let Some(run) = &mut self.run else { return Vec::new() };
         run.has_ended |= main_status.is_some();
-        let is_over = alone && run.has_ended;
+        let (is_over, was_terminated) = (alone && run.has_ended, run.was_terminated);
         if is_over {
             self.end();
         }
         match main_status {
-            Some(status) => vec![SupervisorReport::Ended { status, alone }],
+            Some(status) => vec![SupervisorReport::Ended { status, alone, was_terminated }],
             None if is_over => vec![SupervisorReport::AllExited],
             None => Vec::new(),
         }
@@ -346,6 +361,7 @@ mod tests {
         let run = || SupervisedRun {
             main: getpid(),
             has_ended: true,
+            was_terminated: false,
             directory: "/nowhere".into(),
             orphan_grace: Duration::ZERO,
             may_stay: true,
@@ -367,6 +383,17 @@ mod tests {
         assert_eq!(processes.wait_for_main().await.unwrap(), None, "the exit status is unknown");
         assert!(!script.has_exited());
         assert!(processes.stop(Duration::from_millis(100)).await.is_empty() && script.has_exited());
+    }
+
+    #[tokio::test]
+    async fn sigterm_to_the_supervisor_is_reported_with_its_run_and_no_later_one() {
+        let script = Script::new();
+        for (command, expected) in [("kill -TERM $PPID", true), ("true", false), ("true", false)] {
+            let mut processes = script.begin(&format!("echo begun; {command}")).await;
+            assert!(processes.wait_for_main().await.unwrap().is_some_and(|status| status.success()));
+            assert_eq!(processes.was_terminated(), expected, "{command}");
+            processes.release();
+        }
     }
 
     #[tokio::test]
