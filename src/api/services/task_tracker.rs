@@ -5,6 +5,7 @@ use std::future::ready;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use raftsman_domain::ExecutionId;
 use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::leader::LeaderHandle;
 use raftsman_protocol::limits::SESSION_BYTES_MAX;
@@ -18,6 +19,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::auth::middleware;
+use crate::common::handler_support::linearize;
 use crate::forwarding::leader_location::{LeaderLocation, locate_leader, not_leader, read_hello};
 use crate::forwarding::leader_router::{LeaderRouter, Route, connect};
 use crate::forwarding::peer_calls;
@@ -85,7 +87,8 @@ impl TaskTrackerService for TaskTrackerHandler {
     }
 
     async fn report(&self, request: Request<pb::ReportRequest>) -> RpcResult<pb::ReportResponse> {
-        match self.router.route(&request).await? {
+        let newest = request.get_ref().logs.iter().map(|lines| lines.execution).max();
+        match self.route_report(&request, newest).await? {
             Route::Local(_) => self.polls.report(request.into_inner()).await.map(Response::new),
             Route::Remote(leader) => {
                 Box::pin(leader.wait(client(leader.channel()).report(peer_calls::forwarded_request(request))))
@@ -95,7 +98,9 @@ impl TaskTrackerService for TaskTrackerHandler {
     }
 
     async fn complete(&self, request: Request<pb::CompleteRequest>) -> RpcResult<pb::CompleteResponse> {
-        match self.router.route(&request).await? {
+        let pb::CompleteRequest { results, marks, .. } = request.get_ref();
+        let newest = results.iter().map(|result| result.execution).chain(marks.iter().copied()).max();
+        match self.route_report(&request, newest).await? {
             Route::Local(_) => {
                 let request = request.into_inner();
                 let marking = checkpoints::mark(&self.tracker, &request);
@@ -111,7 +116,8 @@ impl TaskTrackerService for TaskTrackerHandler {
     }
 
     async fn r#return(&self, request: Request<pb::ReturnRequest>) -> RpcResult<pb::ReturnResponse> {
-        match self.router.route(&request).await? {
+        let newest = request.get_ref().executions.iter().copied().max();
+        match self.route_report(&request, newest).await? {
             Route::Local(_) => self.polls.return_executions(request.into_inner()).await.map(Response::new),
             Route::Remote(leader) => {
                 Box::pin(
@@ -155,6 +161,25 @@ impl TaskTrackerHandler {
             polls: TaskTrackerPolls::of(tracker),
             router: LeaderRouter::of(tracker),
         }
+    }
+
+    /// Routes a report about executions, of which `newest` has the highest id.
+    ///
+    /// Behind a balancer, a report can reach a leader that does not know yet that it was replaced. It would take an execution that its
+    /// successor has started for a guess, and the TaskTracker would drop the result for good. Such a leader therefore catches up first.
+    async fn route_report<T>(&self, request: &Request<T>, newest: Option<u64>) -> Result<Route<'_>, Status> {
+        let route = self.router.route(request).await?;
+        let is_ahead = |execution: ExecutionId| {
+            self.tracker.with_state(|machine| {
+                let meta = machine.tables().meta();
+                execution.0.index() > meta.id_base + meta.applied
+            })
+        };
+        if matches!(route, Route::Local(_)) && newest.map(ExecutionId::from_u64).is_some_and(is_ahead) {
+            Box::pin(linearize(&self.tracker)).await?;
+            return self.router.route(request).await;
+        }
+        Ok(route)
     }
 
     async fn attach(

@@ -86,20 +86,24 @@ impl Poller {
         self.complete_with_lines(execution, Vec::new()).await
     }
 
-    async fn complete_with_lines(
-        &mut self,
-        execution: u64,
-        lines: Vec<pb::BizLogLine>,
-    ) -> pb::CompletedOutcome {
+    fn result(&self, execution: u64, lines: Vec<pb::BizLogLine>) -> pb::CompleteRequest {
         let action = pb::Action::ExecuteSuccess.into();
         let result = pb::ExecutionResult { execution, action, lines, ..pb::ExecutionResult::default() };
-        let request = pb::CompleteRequest {
+        pb::CompleteRequest {
             node_group: self.request.node_group.clone(),
             identity: self.request.identity.clone(),
             start_number: self.request.start_number,
             results: vec![result],
             ..pb::CompleteRequest::default()
-        };
+        }
+    }
+
+    async fn complete_with_lines(
+        &mut self,
+        execution: u64,
+        lines: Vec<pb::BizLogLine>,
+    ) -> pb::CompletedOutcome {
+        let request = self.result(execution, lines);
         let response =
             self.call_any_node(request, async |mut client, request| client.complete(request).await).await;
         self.request.running.retain(|running| *running != execution);
@@ -248,6 +252,23 @@ async fn next_leader_keeps_the_executions_that_polls_name() {
             (pb::JobState::Succeeded, 1)
         );
     }
+    cluster.stop().await;
+}
+
+/// The leader cannot tell lost followers from followers that have elected a successor, which may have started the execution.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_calls_an_unknown_execution_stale_only_if_a_majority_confirms_it() {
+    let cluster = Cluster::of(3).await;
+    let mut poller = Poller::of(&cluster, "w1", 7).await;
+    submit(&cluster, 0, "t1").await;
+    let later = poller.take().await.execution + (1 << 40);
+    assert_eq!(poller.complete(later).await, pb::CompletedOutcome::Stale);
+
+    let leader = cluster.leader().await;
+    tokio::join!(cluster.nodes[(leader + 1) % 3].shutdown(), cluster.nodes[(leader + 2) % 3].shutdown());
+    let response = poller.clients[leader].clone().complete(poller.result(later + 1, Vec::new())).await;
+    let error = RpcError::from(response.expect_err("no answer is final"));
+    assert!(error.reason.is_retryable(), "{error}");
     cluster.stop().await;
 }
 
