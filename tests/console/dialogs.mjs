@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { SHOTS, submit, visit } from './browser.mjs'
-import { closed, devCluster, stoppableWorker } from './cluster.mjs'
+import { closed, devCluster, reservePorts, stoppableWorker } from './cluster.mjs'
 import { until } from './until.mjs'
 
 const DISTANT = { cron: { expression: '0 0 0 1 1 ? 2099' } }
@@ -116,7 +116,9 @@ visit('node groups are separated by commas, and an unknown one is pointed out', 
   await page.goto('/alarms')
   await login(token)
   await click('New target')
-  for (const [name, value] of Object.entries({ name: 'chat', url: 'https://chat.example/hook', node_groups: 'default, reports' })) await fieldOf(page, name).fill(value)
+  // The target receives this cluster's alarms, so it must be on loopback.
+  const [port] = await reservePorts(1)
+  for (const [name, value] of Object.entries({ name: 'chat', url: `http://127.0.0.1:${port}/hook`, node_groups: 'default, reports' })) await fieldOf(page, name).fill(value)
   await sees(/do not exist yet: reports$/, dialogOf(page))
   await agree('Save')
   await dialogOf(page).waitFor({ state: 'detached' })
