@@ -344,6 +344,9 @@ class Runner:
             self.run_steps([then] if then else [])
             self.cluster.changed.notify_all()
 
+    def do_pause(self, duration: str) -> None:
+        time.sleep(milliseconds(duration) / 1000)
+
     def do_expect_request(self, pattern: Json, times: int = 1, new: int = 0, same: list[str] | None = None, apart: str = "") -> None:
         start = self.step_starts[-2] if new else self.part_start
         requests = self.cluster.requests
