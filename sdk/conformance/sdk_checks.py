@@ -13,8 +13,8 @@ from tempfile import TemporaryDirectory
 from python_kit import Process, log_tail
 
 LINES_SHOWN = 60
-# This only ends a check that hangs. A check takes a few minutes if it has to download its dependencies.
-CHECK_TIMEOUT = 1800.0
+# This only ends a check that hangs. The longest is the full one of Python, which takes 24 minutes on two busy cores.
+CHECK_TIMEOUT = 2700.0
 # A successful check shows only the slowest tests of pytest.
 NOTEWORTHY = re.compile(r"[\d.]+s (setup|call|teardown) ")
 
