@@ -7,5 +7,4 @@ binary=$(readlink -f "${1:?say which binary}")
 seconds=${2:-180}
 cd "$(dirname "$0")/../.."
 python=$(scripts/tools/python-env.sh openapi)/bin/python
-# The JobTracker would send notifications to a target's generated URL, or to PagerDuty if it has none.
-PYTHONPATH=tests exec "$python" -B tests/openapi/fuzz.py "$binary" "$seconds" --exclude-operation-id=SetTarget ${SEED:+--seed "$SEED"}
+PYTHONPATH=tests exec "$python" -B tests/openapi/fuzz.py "$binary" "$seconds" ${SEED:+--seed "$SEED"}

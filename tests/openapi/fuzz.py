@@ -21,6 +21,7 @@ OPTIONS = [
     # These operations make the JobTracker connect to an address from the request.
     "--exclude-operation-id=AddNode",
     "--exclude-operation-id=Init",
+    "--exclude-operation-id=SetTarget",
     # These streams never end. The server tests cover them.
     "--exclude-operation-id-regex=^(TailLogs|Subscribe|ExportLog|SaveSnapshot)",
 ]
