@@ -9,7 +9,6 @@ mod alarm;
 mod biz_log;
 mod build_commit;
 pub mod checkpoint;
-mod close_failures;
 #[doc(hidden)]
 #[doc(hidden)]
 pub mod control_sequences;
@@ -25,7 +24,6 @@ mod job_patch;
 #[doc(hidden)]
 pub mod level;
 mod names;
-mod notify_policy;
 pub mod presentation;
 mod resubmission;
 mod retry;
@@ -43,10 +41,9 @@ pub mod workflow;
 pub use access::actor::{Actor, Principal};
 pub use access::{Right, Role, Scope};
 pub use action::{Action, Outcome};
-pub use alarm::{AlarmRule, AlarmSeverity};
+pub use alarm::{AlarmRule, AlarmSeverity, CloseFailures, NotifyPolicy, ReportOn};
 pub use biz_log::{BizLogLevel, BizLogLine};
 pub use build_commit::{CommitSources, build_commit};
-pub use close_failures::CloseFailures;
 pub use error_origin::ErrorOrigin;
 pub use failure_handler::{RunFailure, RunFailureCause};
 pub use field_error::FieldError;
@@ -60,7 +57,6 @@ pub use names::{
     AlarmSubject, AlarmTarget, CalendarName, ContentType, GateName, Identity, JobSet, Kind, NodeGroup,
     OutboxName, Owner, RequestId, StepName, Tag, TaskId, TokenId,
 };
-pub use notify_policy::{NotifyPolicy, ReportOn};
 pub use retry::{Backoff, RetryPolicy};
 pub use route::{Labels, Route};
 pub use run_overrides::RunOverrides;

@@ -1,10 +1,15 @@
-//! Alarm rules and severities.
+//! Alarm rules and severities, and the policies with which a job controls its alarms.
+
+mod close_failures;
+mod notify_policy;
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::close_failures::CloseFailures;
+pub use self::notify_policy::{NotifyPolicy, ReportOn};
 use super::FieldError;
 
 macro_rules! rules {
