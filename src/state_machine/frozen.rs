@@ -3,7 +3,7 @@
 //! The test of the layers sees only paths. The views also add methods to the tables and rows, which only the compiler can follow.
 //! `make lint` and plain `cargo test` build this target.
 
-#![expect(dead_code, unreachable_pub, unused_imports, reason = "only the library's target uses the code")]
+#![allow(warnings, reason = "the library checks the lints, and most of the code has no caller here")]
 
 mod apply;
 mod collections;

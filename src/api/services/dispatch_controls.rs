@@ -39,11 +39,8 @@ pub(crate) async fn pause(
     let key = IdempotencyKey::of(request.idempotency.take(), "pause_group", &request)?;
     let node_group = group(&request.node_group)?;
     let (by, reason) = check_text_lengths(author(request.by), request.reason)?;
-    let pause = PauseQueue { node_group: node_group.clone(), by, reason, until: None };
-    let pause = match super::pauses::parse_end(tracker, request.end)? {
-        Some(until) => Command::PauseQueue(PauseQueue { until: Some(until), ..pause }),
-        None => Command::PauseQueue(pause),
-    };
+    let until = super::pauses::parse_end(tracker, request.end)?;
+    let pause = Command::PauseQueue(PauseQueue { node_group: node_group.clone(), by, reason, until });
     let (done, changed) = propose_switch(tracker, &key, pause).await?;
     let holds =
         read_after_entry(tracker, done.index, |machine| machine.tables().own_pause(&node_group)).await?;

@@ -40,11 +40,7 @@ impl World {
                 Command::PauseCluster(PauseCluster { scope: ClusterPause::Groups, by, reason, until })
             }
             PauseTarget::Group(index) => {
-                let pause = PauseQueue { node_group: group(index), by, reason, until: None };
-                match until {
-                    Some(until) => Command::PauseQueue(PauseQueue { until: Some(until), ..pause }),
-                    None => Command::PauseQueue(pause),
-                }
+                Command::PauseQueue(PauseQueue { node_group: group(index), by, reason, until })
             }
         };
         self.schedule_call(command, false);

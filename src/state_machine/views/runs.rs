@@ -13,8 +13,7 @@ use crate::schema::row::{ActiveRun, FinalState, HistoryRow, Row};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 
-/// The maximum number of rows that one page of a filtered listing scans, so that it returns quickly even if
-/// matches are rare.
+/// The maximum number of runs that a count reads.
 const SCANNED_MAX: usize = 20_000;
 
 impl Rows<'_> {

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use raftsman_dispatch::recovery::{executions_of, is_stopped};
 use raftsman_dispatch::{Attachment, Event};
-use raftsman_domain::{AcceptedKinds, ExecutionId, Labels, Millis, RunId, SessionId, TrackerTraits};
+use raftsman_domain::{AcceptedKinds, ExecutionId, Millis, RunId, SessionId, TrackerTraits};
 use raftsman_fault_injection::failpoint::failpoint;
 use raftsman_state_machine::schema::command::{
     BizLog, Complete, Completion, ExecutionLines, OfflineReason, Reclaim, ReclaimReason, Return, Stats,
@@ -71,9 +71,9 @@ impl LeaderState {
             kinds: hello.kinds.iter().cloned().collect(),
             held_executions: hello.running.union(&hello.unacknowledged).copied().collect(),
             extension,
-            labels: None,
+            labels: (!hello.labels.is_empty()).then(|| hello.labels.clone()),
         };
-        let command = online_command(online, Some(&hello.labels));
+        let command = Command::TrackerOnline(online);
         self.queues.push(AdmissionQueue::Completion, command, Origin::Hello(Box::new(pending)));
     }
 
@@ -177,9 +177,9 @@ impl LeaderState {
                 kinds,
                 held_executions: override_messages,
                 extension: OnlineExtension::default(),
-                labels: None,
+                labels: labels.filter(|labels| !labels.is_empty()),
             };
-            let command = online_command(online, labels.as_ref());
+            let command = Command::TrackerOnline(online);
             self.queues.push(AdmissionQueue::Completion, command, Origin::Internal);
         }
         Ok(())
@@ -532,12 +532,6 @@ impl LeaderState {
             self.stalled.push(session);
         }
     }
-}
-
-/// Returns the command that registers a TaskTracker.
-fn online_command(online: TrackerOnline, labels: Option<&Labels>) -> Command {
-    let labels = labels.filter(|labels| !labels.is_empty()).cloned();
-    Command::TrackerOnline(TrackerOnline { labels, ..online })
 }
 
 /// Queues a message. Returns false if the outbox is full or closed.

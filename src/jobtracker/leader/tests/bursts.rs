@@ -159,7 +159,7 @@ fn time_critical_job_that_is_due_during_a_pause_is_not_skipped() {
     assert_eq!(scene.unsettled(), DUE_PER_ENTRY_MAX + 100);
     // The first of the two remaining ticks must take the job, because the second is too late.
     scene.term.at = Timestamp::from_millis(DUE_MS + 5);
-    assert!(scene.term.commit_entry().unwrap().contains(&Command::Tick.into()));
+    assert!(scene.term.commit_entry().unwrap().contains(&Command::Tick));
     scene.advance_to(DUE_MS + 100);
     assert_eq!((scene.unsettled(), scene.skipped()), (0, 0));
 }

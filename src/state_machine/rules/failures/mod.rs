@@ -17,8 +17,7 @@ pub(crate) use self::cause::{message_group, without_numbers};
 pub use self::decisions::has_failed_by_decision;
 pub use self::programs::script_programs;
 use crate::ReadRows;
-use crate::schema::key::Key;
-use crate::schema::row::{FinalState, HistoryRow, Row};
+use crate::schema::row::{FinalState, HistoryRow};
 use crate::schema::run_summary::RunSummaryRow;
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
@@ -38,8 +37,8 @@ pub enum FailureState {
 #[expect(clippy::missing_errors_doc, reason = "every method fails only if the disk cannot be read")]
 impl Rows<'_> {
     pub fn failure_state(&self, run: RunId) -> Result<FailureState, BaseError> {
-        match (self.get(&Key::History(run))?, self.job(run.job)?) {
-            (Some(Row::History(row)), Some(job)) => self.failure_state_of(run, &row, &job.spec),
+        match (self.history_row(run)?, self.job(run.job)?) {
+            (Some(row), Some(job)) => self.failure_state_of(run, &row, &job.spec),
             _ => Ok(FailureState::Closed),
         }
     }
@@ -60,6 +59,8 @@ impl Rows<'_> {
     }
 }
 
+/// Returns the newest retained failure that makes a periodic job count as failing.
+///
 /// A schedule works again once any run succeeds. The runs of an on-demand job are separate requests, so each of them counts.
 ///
 /// # Errors
@@ -122,9 +123,7 @@ pub(crate) fn state(
 }
 
 pub(crate) fn is_repaired(rows: &impl ReadRows, job: JobId, row: &HistoryRow) -> Result<bool, BaseError> {
-    Ok(
-        matches!(rows.get(&Key::RunSummary(job))?, Some(Row::RunSummary(summary)) if has_repaired(&summary, row)),
-    )
+    Ok(rows.run_summary(job)?.is_some_and(|summary| has_repaired(&summary, row)))
 }
 
 fn has_repaired(summary: &RunSummaryRow, row: &HistoryRow) -> bool {
@@ -140,8 +139,7 @@ fn one_shot_state(
     spec: &JobSpec,
 ) -> Result<FailureState, BaseError> {
     // The key is removed with the newest job that had it.
-    let Some(Row::TaskKey(job)) = rows.get(&Key::TaskKey(spec.node_group.clone(), spec.task_id.clone()))?
-    else {
+    let Some(job) = rows.find_job(&spec.node_group, &spec.task_id)? else {
         return Ok(FailureState::Closed);
     };
     let Some(newest) = rows.job(job)? else { return Ok(FailureState::Closed) };
@@ -149,7 +147,7 @@ fn one_shot_state(
     let is_withdrawn = job == run.job
         && row.extension.retry_withdrawn
         && rows.active_run(last)?.is_none()
-        && !matches!(rows.get(&Key::History(last))?, Some(Row::History(later)) if later.executions > 0);
+        && rows.history_row(last)?.is_none_or(|later| later.executions == 0);
     if last == run || is_withdrawn { Ok(FailureState::Open) } else { state_with_successor(rows, last) }
 }
 

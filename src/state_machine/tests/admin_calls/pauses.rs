@@ -27,11 +27,13 @@ impl Fixture {
 
     /// Returns whether the pause has changed.
     fn pause_group(&mut self, by: &str, seconds: Option<u64>) -> bool {
-        let pause = PauseQueue { node_group: group(), by: by.into(), reason: String::new(), until: None };
-        let command = match seconds {
-            Some(seconds) => Command::PauseQueue(PauseQueue { until: Some(self.after(seconds)), ..pause }),
-            None => Command::PauseQueue(pause),
-        };
+        let until = seconds.map(|seconds| self.after(seconds));
+        let command = Command::PauseQueue(PauseQueue {
+            node_group: group(),
+            by: by.into(),
+            reason: String::new(),
+            until,
+        });
         self.run(command) == Reply::Changed(true)
     }
 

@@ -114,12 +114,9 @@ impl World {
             node_group: GROUPS[1].parse().unwrap(),
             by: "ann".into(),
             reason: "upgrade".into(),
-            until: None,
+            until,
         };
-        self.run(match until {
-            Some(until) => Command::PauseQueue(PauseQueue { until: Some(until), ..pause }),
-            None => Command::PauseQueue(pause),
-        });
+        self.run(Command::PauseQueue(pause));
     }
 
     /// Does what the leader and the workers do now.
