@@ -8,8 +8,8 @@
 //! | `field_levels` | `Yes` | Some contents need a later feature level than the command itself | [`Command::level`] |
 //! | `encoding` | `Custom` | The frame is more than the command's struct | `codec/commands.rs` |
 //! | `audit` | `Yes` | The command gets an audit record | `audit_records.rs` |
-//! | `scope` | `Target` | The command acts on one job, which must be in the token's scope | `Command::target_job` |
-//! | `scope` | `Custom` | The command has its own scope check | `Command::target_job` and `scope_guard.rs` |
+//! | `scope` | `Target` | The command acts on one job, which must be in the token's scope | `Command::target_job`, `approver_guard.rs` and `detours.rs` |
+//! | `scope` | `Custom` | The command has its own scope check | The same, and `scope_guard.rs` |
 
 use raftsman_domain::extension::Extension as _;
 use raftsman_domain::{AlarmRule, AlarmSubject};
