@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman_domain::{Action, ExecutionId, RunId};
 use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, CheckpointRow, SignalRow, StoreId};
-use raftsman_state_machine::schema::command::{Retry, RetryTarget};
+use raftsman_state_machine::schema::command::{Retry, RetryFrom, RetryTarget};
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::schema::row::FinalState;
 use raftsman_state_machine::{Applied, Command, LogEntry, ReadRows, Reply, StateMachine};
@@ -61,7 +61,14 @@ impl CheckpointChecker {
                     let (name, payload) = (signal.name.clone(), signal.payload.clone());
                     self.store(*run).inbox.push(SignalRow { name, at: history.now, payload });
                 }
-                (Command::Retry(Retry { target: RetryTarget::Run(original), .. }), Reply::Retried(retry)) => {
+                (
+                    Command::Retry(Retry {
+                        target: RetryTarget::Run(original),
+                        from: RetryFrom::Failure,
+                        ..
+                    }),
+                    Reply::Retried(retry),
+                ) => {
                     let success = Some(ExecutionEnd::Completed(Action::ExecuteSuccess));
                     if let Some(&creator) = self.creators.get(original)
                         && history.ends_of(*original).all(|end| end != success)
