@@ -53,6 +53,21 @@ fn dry_runs_show_the_plan_and_change_nothing() {
 }
 
 #[test]
+fn retry_continues_a_failed_retry_from_the_start_without_confirmation() {
+    let dev = DevCluster::start();
+    let steps = "- {name: pay, kind: echo}\n- {name: mail, kind: sh, payload: exit 1, after: [pay]}";
+    let job = submit(&dev, steps, "");
+    for flag in [" --from-start", "", "", " --from-start", ""] {
+        assert_eq!(dev.run_line(&format!("job wait {job}")).0, 7);
+        assert_eq!(effects(&dev, "job retry payout"), ["KEEP pay", "RUN mail"]);
+        dev.ok(&format!("job retry payout{flag}"));
+    }
+    assert_eq!(dev.run_line(&format!("job wait {job}")).0, 7);
+    let (code, _, stderr) = dev.run_line(&format!("job retry {job}/0"));
+    assert!(code == 6 && stderr.contains("[REPEATS_STARTED_WORK]"), "{stderr}");
+}
+
+#[test]
 fn trigger_warns_only_if_a_failed_run_has_begun_the_same_work() {
     let dev = DevCluster::start();
     submit(

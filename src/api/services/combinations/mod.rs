@@ -94,12 +94,8 @@ fn work_is_neither_repeated_nor_dropped() {
 
 #[test]
 fn default_flags_repeat_only_the_work_that_a_request_names() {
-    let refused = [
-        "an apply is refused",
-        "a retry of a run is refused",
-        "a backfill is refused",
-        "a trigger is refused",
-    ];
+    let refused =
+        ["an apply is refused", "a bulk retry is refused", "a backfill is refused", "a trigger is refused"];
     check_histories(|seed| History { confirms: false, ..History::of(seed) }, |_, _| {}, &refused);
 }
 

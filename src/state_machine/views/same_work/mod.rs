@@ -117,12 +117,23 @@ impl Rows<'_> {
             if *row != *original
                 && is_related
                 && is_same_work(row.planned(), fields.overrides.clone())
-                && (!shares_progress || row.final_state == FinalState::Succeeded)
+                && (row.final_state == FinalState::Succeeded
+                    || !shares_progress && !self.has_discarded(run, &row)?)
             {
                 covered.add_run(self, planned, &row)?;
             }
         }
         Ok(covered)
+    }
+
+    /// Whether `run` is a retry of the failed run `earlier`, directly or through other retries. If the two share no progress,
+    /// then a request has already chosen to do that work again. An unknown outcome stays in doubt.
+    fn has_discarded(&self, run: RunId, earlier: &HistoryRow) -> Result<bool, BaseError> {
+        let mut retry = earlier.extension.retried_by;
+        while let Some(number) = retry.filter(|number| *number < run.number) {
+            retry = self.history_row(RunId { number, ..run })?.and_then(|row| row.extension.retried_by);
+        }
+        Ok(retry == Some(run.number) && !earlier.extension.outcome_unknown)
     }
 
     /// For the run of a backfill: returns a time that it has not completed, and that has succeeded or was begun elsewhere since.
