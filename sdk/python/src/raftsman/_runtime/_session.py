@@ -119,7 +119,8 @@ class Session:
         self._ended: collections.OrderedDict[str, str | None] = collections.OrderedDict()
         #: The same for interrupted ones. Other jobs must not displace these, because a return can be lost after a long delay.
         self._interrupted: collections.OrderedDict[str, str | None] = collections.OrderedDict()
-        #: Completed executions that the cluster has delivered again. It counts one as lost after a poll has listed it and later ones do not.
+        #: Completed executions that the cluster has delivered again. It counts one as lost after a poll has listed it and later
+        #: ones do not.
         self._redelivered: list[str] = []
         self._throttled_log = ThrottledLog()
         self._closed = threading.Event()
