@@ -94,9 +94,15 @@ fn work_is_neither_repeated_nor_dropped() {
 
 #[test]
 fn default_flags_repeat_only_the_work_that_a_request_names() {
-    let refused =
-        ["an apply is refused", "a bulk retry is refused", "a backfill is refused", "a trigger is refused"];
-    check_histories(|seed| History { confirms: false, ..History::of(seed) }, |_, _| {}, &refused);
+    let refused = [
+        "an apply is refused",
+        "a retry of a run is refused",
+        "a bulk retry is refused",
+        "a backfill is refused",
+        "a trigger is refused",
+    ];
+    // The retry of a run is refused in fewer than one of 150 histories.
+    check_seeds(375, |seed| History { confirms: false, ..History::of(seed) }, |_, _| {}, &refused);
 }
 
 #[test]
@@ -134,9 +140,13 @@ fn generated_histories_find_the_dropped_edits_of_level_17() {
 type Epilogue = fn(&mut Scenario, &History);
 
 fn check_histories(generate: fn(u64) -> History, epilogue: Epilogue, rare_cases: &[&str]) {
+    check_seeds(SEEDS, generate, epilogue, rare_cases);
+}
+
+fn check_seeds(count: u64, generate: fn(u64) -> History, epilogue: Epilogue, rare_cases: &[&str]) {
     let level = std::env::var("RAFTSMAN_LEVEL").map_or(NEWEST, |text| text.parse().unwrap());
     let (mut reached, mut faults) = (BTreeMap::<String, u32>::new(), BTreeMap::<String, Vec<u64>>::new());
-    let seeds = Seeds::select(0..SEEDS);
+    let seeds = Seeds::select(0..count);
     for seed in seeds.iter() {
         let report = run(&generate(seed), level, epilogue);
         report.reached.into_iter().for_each(|case| *reached.entry(case).or_default() += 1);
