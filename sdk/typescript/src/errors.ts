@@ -31,6 +31,7 @@ export class CallError extends Error {
 
 export interface Violation {
   field: string;
+  description?: string;
 }
 
 /** Thrown by `JobHandle.result` if the job finished without success. */

@@ -71,6 +71,13 @@ export interface Body {
 const REVOKED = { message: "the token was revoked", details: [{ domain: "raftsman", reason: "UNAUTHENTICATED" }] };
 const NO_JOB = { message: "the job does not exist", details: [{ domain: "raftsman", reason: "JOB_NOT_FOUND" }] };
 
+/** A worker takes no jobs from a leader with a lower level. */
+const LEADER_LEVEL = 21;
+
+function withLeaderLevel(reply: { stop_working_after?: string; limits?: object }): object {
+  return reply.stop_working_after ? { ...reply, limits: { leader_level: LEADER_LEVEL, ...reply.limits } } : reply;
+}
+
 /** Starts a scripted JobTracker. A number that `respond` returns is an error status, and `undefined` means no response. */
 export async function fakeJobTracker(t: TestContext, respond: (request: IncomingMessage, body: Body) => unknown): Promise<string> {
   const server = createServer(async (request, response) => {
@@ -78,7 +85,7 @@ export async function fakeJobTracker(t: TestContext, respond: (request: Incoming
     if (reply === 401) response.writeHead(reply).end(JSON.stringify({ error: REVOKED }));
     else if (reply === "JOB_NOT_FOUND") response.writeHead(404).end(JSON.stringify({ error: NO_JOB }));
     else if (typeof reply === "number") response.writeHead(reply).end();
-    else if (reply) response.end(JSON.stringify(reply));
+    else if (reply) response.end(JSON.stringify(withLeaderLevel(reply)));
   });
   // The server stays open, because workers still leave through it after the test, but it does not keep Node alive.
   t.after(() => server.unref());

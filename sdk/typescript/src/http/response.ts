@@ -2,6 +2,7 @@
 import { CallError, redact, type Violation } from "../errors.js";
 import type { HttpResponse } from "./exchange.js";
 import { CHECKPOINT_BYTES, type Fields, parseResponse } from "./json.js";
+import { OldJobTracker } from "./old-servers.js";
 
 /** The request that a response belongs to. */
 export interface Call {
@@ -71,6 +72,9 @@ export function readResponse(call: Call, { status, headers, text }: HttpResponse
   const details = Array.isArray(rejection?.details) ? rejection.details : [];
   // Other products use the same error format, but with their own domain.
   const { reason, metadata } = details.find((detail) => detail?.domain === "raftsman") ?? {};
+  const violations = reason ? details.flatMap((detail) => detail?.field_violations ?? []) : [];
+  const oldJobTracker = OldJobTracker.find(call.path, violations);
+  if (oldJobTracker) throw oldJobTracker;
   const isCut = !body && text.startsWith("{");
   const isProxyFailure = !reason && (status >= 500 || (status < 300 && (isCut || !call.isFirstPoll)));
   const retryable = RETRYABLE_STATUSES.includes(status) || reason === "STREAM_REPLACED" || isProxyFailure;
@@ -80,7 +84,7 @@ export function readResponse(call: Call, { status, headers, text }: HttpResponse
     status,
     foreign: !reason,
     ...(metadata?.required_roles && { requiredRoles: String(metadata.required_roles).split(",") }),
-    fields: reason ? details.flatMap((detail) => detail?.field_violations?.map(({ field }) => field) ?? []) : [],
+    fields: violations.map(({ field }) => field),
     retryAfter: Math.min(1000 * Number(headers["retry-after"]) || 0, RETRY_AFTER_MS_MAX),
   });
 }

@@ -9,6 +9,7 @@ import { Access, type Address, type ConnectionOptions, type Credentials } from "
 import { type Cluster, ElectionWatch, SUBSCRIBE_TIMEOUT_MS } from "./election.js";
 import { AttemptTimeout, dropIdleConnections, type Exchange, exchange, type HttpResponse, LEADER_HEADER, SetupError } from "./exchange.js";
 import { http, https } from "./modules.js";
+import { OldJobTracker, UPGRADE_ADVICE } from "./old-servers.js";
 import { type Planned, WarningLog } from "./plans.js";
 import { lastAnswer, lookUpAhead, lookup } from "./resolver.js";
 import { type Call, isOutage, readResponse } from "./response.js";
@@ -56,6 +57,8 @@ const UPLOAD_DOUBLINGS_MAX = 5;
 /** A request's size adds more time. The limit leaves time for a failover within the default deadline. */
 const UPLOAD_BYTES_PER_SECOND = 128 << 10;
 const TRANSFER_SECONDS_MAX = 10;
+/** The advice to upgrade is repeated at most this often. */
+const ADVICE_INTERVAL_MS = 60_000;
 /** A request of at most this size gets no extra time, and does not wait for the bytes of larger ones. */
 export const SMALL_BYTES_MAX = 16 << 10;
 export const IDLE_CONNECTIONS_MAX = 16;
@@ -78,11 +81,14 @@ export class Transport {
   /** The addresses at which the mode `prefer` has fallen back to plain text. */
   readonly #plaintextPeers = new Set<Address>();
   #current = 0;
+  readonly #log: Log;
   readonly #warnings: WarningLog;
+  #nextAdviceAt = 0;
   #isClosed = false;
 
   constructor(options: ConnectionOptions & { logger?: Logger }) {
-    this.#warnings = new WarningLog(new Log(options.logger));
+    this.#log = new Log(options.logger);
+    this.#warnings = new WarningLog(this.#log);
     this.#access = new Access(options);
     const { addresses } = this.#access;
     this.#elections = new ElectionWatch({
@@ -194,6 +200,7 @@ export class Transport {
         error.maybeDone = maybeDone;
         if (maybeDone) firstUnknown ??= error;
         if (error instanceof AttemptTimeout) timeouts++;
+        if (error instanceof OldJobTracker) this.#adviseUpgrade(error);
         if (attempt.aborted && error.retryable && performance.now() < deadline) {
           attempts--;
           continue;
@@ -220,6 +227,12 @@ export class Transport {
         await pause(wait, signal);
       }
     }
+  }
+
+  #adviseUpgrade(error: OldJobTracker): void {
+    if (performance.now() < this.#nextAdviceAt) return;
+    this.#nextAdviceAt = performance.now() + ADVICE_INTERVAL_MS;
+    this.#log.write("error", `${error.message}, so the request is retried; ${UPGRADE_ADVICE}`);
   }
 
   /** Makes an attempt, which an election or the signal of its call can abort. */

@@ -2,6 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import * as is from "../checks/values.js";
 import { messageOf } from "../errors.js";
+import { OLD_LEADER } from "../http/old-servers.js";
 import { performance } from "../timers.js";
 
 /** The state of a worker for probes. */
@@ -32,6 +33,7 @@ export interface WorkerState {
   isDraining?: boolean;
   /** Why the worker's credentials do not work. */
   rejection?: string;
+  hasOldLeader?: boolean;
   /** The lease of the last successful poll. */
   lease?: { until: number; ms: number };
   /** When the oldest unacknowledged result was produced. */
@@ -43,12 +45,13 @@ export function healthOf(state: WorkerState): Health {
   return { live: !state.failure, ready: !reason, reason };
 }
 
-function whyNotReady({ failure, isDraining, rejection, lease, owedSince = Infinity }: WorkerState): string {
+function whyNotReady({ failure, isDraining, rejection, hasOldLeader, lease, owedSince = Infinity }: WorkerState): string {
   const now = performance.now();
   if (failure) return `the worker has failed: ${messageOf(failure)}`;
   if (isDraining) return "the worker is draining or closed";
   if (!lease) return "the worker has not connected yet";
   if (rejection) return rejection;
   if (now >= lease.until) return `no poll has succeeded for ${lease.ms} ms`;
+  if (hasOldLeader) return OLD_LEADER;
   return now - owedSince >= lease.ms ? `a result has been undeliverable for ${lease.ms} ms` : "";
 }

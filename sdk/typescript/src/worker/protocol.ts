@@ -99,6 +99,7 @@ export interface PollResponse {
     samples_per_poll_max?: number;
     result_lines_bytes_max?: number;
     progress_message_bytes_max?: number;
+    leader_level?: number;
   };
   samples_acknowledged?: number;
 }

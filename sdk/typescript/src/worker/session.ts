@@ -2,6 +2,7 @@
 import { setMaxListeners } from "node:events";
 import { CallError, Failed, isDenied, messageOf, type StopCode, Stopped } from "../errors.js";
 import { type Fields, path } from "../http/json.js";
+import { LEADER_LEVEL_MIN, OLD_LEADER } from "../http/old-servers.js";
 import { exceedsProxyLimit, isOutage } from "../http/response.js";
 import { persist } from "../http/retry.js";
 import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Response, type Transport } from "../http/transport.js";
@@ -106,6 +107,8 @@ export class Session {
   /** The poll in flight, until its wait has been ended. */
   #waitingPoll?: Poll;
   #hasConnected = false;
+  /** Whether the last poll came from a leader that may not understand this SDK's results. */
+  #hasOldLeader = false;
   #hasSeenSlowDownload = false;
   #isDraining = false;
   /** An operator's drain need not end the worker, and can be undone. */
@@ -120,7 +123,7 @@ export class Session {
       (await transport.call<T>({ method: "POST", path: path(route), body: { ...member, ...fields }, signal, isSingleRound: true })).value;
     const receiver = {
       onAcknowledged: (execution: string, outcome: string) => this.#attempts.acknowledge(execution, outcome),
-      acceptsJobs: () => this.#lease.isHeld && !this.#isDraining && !this.#isDrainedByOperator,
+      acceptsJobs: () => this.#lease.isHeld && !this.#isDraining && !this.#isDrainedByOperator && !this.#hasOldLeader,
       onJobs: (jobs: Push[]) => this.#acceptAll(jobs),
     };
     this.#reporter = new Reporter(send, signal, log, receiver, store);
@@ -132,7 +135,8 @@ export class Session {
   get state(): WorkerState {
     const [oldest] = this.#reporter.unacknowledged.values();
     const lease = this.#hasConnected ? { until: this.#lease.until, ms: this.#lease.ms } : undefined;
-    return { isDraining: this.#isDraining || this.#closed.signal.aborted, rejection: this.#rejection, lease, owedSince: oldest?.since };
+    const isDraining = this.#isDraining || this.#closed.signal.aborted;
+    return { isDraining, rejection: this.#rejection, hasOldLeader: this.#hasOldLeader, lease, owedSince: oldest?.since };
   }
 
   /** Polls until the session has drained. Rejects if the cluster rejects the worker. */
@@ -190,6 +194,7 @@ export class Session {
       owed,
       draining,
       leave,
+      full: this.#hasOldLeader || undefined,
       continues_at_most_once: true,
       fixed_identity: this.settings.hasFixedIdentity || undefined,
       secret_kinds: secretKinds.length > 0 ? secretKinds : undefined,
@@ -220,6 +225,7 @@ export class Session {
     this.#limits = mergeLimits(this.#limits, value.limits);
     this.#reporter.setLimits(value.limits);
     this.#samples.applyResponse(value);
+    this.#noteLeaderLevel(value.limits?.leader_level ?? 0);
     this.#isDrainedByOperator = Boolean(value.drain?.draining);
     if (value.drain?.leave) this.drain(Infinity);
     if (!this.#hasConnected) this.settings.onConnected();
@@ -232,6 +238,12 @@ export class Session {
     // The new jobs' functions start in promise callbacks, which must not wait while Node prepares a request.
     if (value.jobs?.length) await new Promise((resolve) => setImmediate(resolve));
     return next;
+  }
+
+  #noteLeaderLevel(level: number): void {
+    const isOld = level < LEADER_LEVEL_MIN;
+    if (isOld && !this.#hasOldLeader) this.settings.log.write("error", OLD_LEADER);
+    this.#hasOldLeader = isOld;
   }
 
   #terminate(response: PollResponse): void {
@@ -321,7 +333,7 @@ export class Session {
 
   /** Starts an execution or returns it to the cluster. A redelivered execution is not started again. */
   #accept(push: Push): void {
-    const [id, slots] = [push.execution, this.#slots];
+    const id = push.execution;
     if (this.#running.has(id) || this.#reporter.unacknowledged.has(id) || this.#reporter.returning.has(id)) return;
     const runner = runnerFor(this.settings.runners, push);
     if (this.#ended.has(id)) {
@@ -330,9 +342,12 @@ export class Session {
       else this.#redelivered.push(id);
     } else if (!runner) this.#return(id, "UNKNOWN_KIND");
     else if (this.#isDraining) this.#return(id, "DRAINING");
-    else if (this.#running.size >= slots && [...this.#running.values()].filter((other) => !other.isBlocked).length >= slots)
-      this.#return(id, "NO_SLOT");
+    else if (this.#hasOldLeader || !this.#hasFreeSlot()) this.#return(id, "NO_SLOT");
     else void this.#execute(push, runner);
+  }
+
+  #hasFreeSlot(): boolean {
+    return this.#running.size < this.#slots || [...this.#running.values()].filter((other) => !other.isBlocked).length < this.#slots;
   }
 
   async #execute(push: Push, runner: Runner): Promise<void> {
