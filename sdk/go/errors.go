@@ -45,11 +45,12 @@ type Error struct {
 	Retryable bool     // Whether the same request may succeed later.
 	MaybeDone bool     // Whether the request may have taken effect despite the error.
 
-	status           int
-	isForeign        bool // The response did not come from the cluster.
-	isProxyRejection bool // The foreign response is final, and shows that the request was not forwarded.
-	retryAfter       time.Duration
-	cause            error
+	status              int
+	isFromOldJobTracker bool // The JobTracker does not know a field of a TaskTracker's request.
+	isForeign           bool // The response did not come from the cluster.
+	isProxyRejection    bool // The foreign response is final, and shows that the request was not forwarded.
+	retryAfter          time.Duration
+	cause               error
 }
 
 // Error returns the reason and the message.

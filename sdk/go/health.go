@@ -65,6 +65,8 @@ func (s *session) whyNotReady() string {
 		return "the TaskTracker has not connected yet"
 	case !now.Before(s.leaseUntil):
 		return fmt.Sprintf("no poll has succeeded for %v", s.lease)
+	case s.hasOldLeader.Load():
+		return oldLeader
 	}
 	for execution, since := range s.owed {
 		if now.Sub(since) >= s.lease {

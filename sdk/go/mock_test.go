@@ -20,6 +20,9 @@ import (
 	"github.com/raftsman/raftsman/sdk/go/raftsmantest"
 )
 
+// leaderLevel is the limit without which a TaskTracker takes no jobs.
+const leaderLevel = `"leader_level":21`
+
 func serve(t *testing.T, handler http.HandlerFunc) string {
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
@@ -164,7 +167,7 @@ func serveJobs(t *testing.T, jobs string) (*raftsman.TaskTracker, <-chan string)
 			time.Sleep(20 * time.Millisecond)
 		}
 		more := strings.Repeat(",{}", max(strings.Count(string(body), `"action"`)-1, 0))
-		fmt.Fprintf(response, `{"stop_working_after":"3600s","limits":{"terminate_grace":"10ms"},"answers":[{}%s],"jobs":[%s]}`, more, pushed)
+		fmt.Fprintf(response, `{"stop_working_after":"3600s","limits":{"terminate_grace":"10ms",`+leaderLevel+`},"answers":[{}%s],"jobs":[%s]}`, more, pushed)
 	})), "g")
 	raftsman.AddWorker(tracker, echo, func(context.Context, *raftsman.Execution, string) (string, error) {
 		reports <- "started"
@@ -218,7 +221,7 @@ func TestInterruptedExecutionIsNotStartedAgain(t *testing.T) {
 			lease = "1ms"
 		}
 		time.Sleep(10 * time.Millisecond)
-		fmt.Fprintf(response, `{"stop_working_after":%q,"jobs":[%s]}`, lease, jobs)
+		fmt.Fprintf(response, `{"stop_working_after":%q,"limits":{`+leaderLevel+`},"jobs":[%s]}`, lease, jobs)
 	})), "g")
 	raftsman.AddWorker(tracker, echo, func(ctx context.Context, _ *raftsman.Execution, _ string) (string, error) {
 		starts.Add(1)
@@ -259,7 +262,7 @@ func serveRevocation(t *testing.T) string {
 			rejectToken(response)
 			return
 		}
-		fmt.Fprint(response, `{"stop_working_after":"5s","feedback":[]}`)
+		fmt.Fprint(response, `{"stop_working_after":"5s","limits":{`+leaderLevel+`},"feedback":[]}`)
 	})
 }
 
@@ -284,13 +287,13 @@ func TestLiteralTaskTrackerEndsTheContextsOfRunningJobs(t *testing.T) {
 			select {
 			case <-revoked:
 			case <-time.After(20 * time.Millisecond):
-				fmt.Fprint(response, `{"stop_working_after":"3600s"}`)
+				fmt.Fprint(response, `{"stop_working_after":"3600s","limits":{`+leaderLevel+`}}`)
 				return
 			}
 			rejectToken(response)
 			return
 		}
-		fmt.Fprint(response, `{"stop_working_after":"3600s","answers":[{}],
+		fmt.Fprint(response, `{"stop_working_after":"3600s","limits":{`+leaderLevel+`},"answers":[{}],
 			"jobs":[{"execution":"1","run_id":"1.0/0","kind":"k","run_timeout":"1ms"},{"execution":"2","run_id":"2.0/0","kind":"k"}]}`)
 	})
 	tracker := raftsman.TaskTracker{Client: raftsman.New(address), NodeGroup: "g", Slots: 2}

@@ -67,6 +67,8 @@ type limits struct {
 	ResultLinesBytes int `json:"result_lines_bytes_max"`
 	// ProgressMessageBytes is 0 if the cluster would reject a progress message.
 	ProgressMessageBytes int `json:"progress_message_bytes_max"`
+	// LeaderLevel is the highest feature level that the leader's release supports. Releases before 0.3.0 omit it.
+	LeaderLevel int `json:"leader_level"`
 }
 
 var defaultLimits = limits{ResultBytes: 64 << 10, ErrorBytes: 8 << 10, LogBytes: 64 << 10, Grace: duration(10 * time.Second)}

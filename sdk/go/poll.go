@@ -26,6 +26,7 @@ type pollRequest struct {
 	SecretKinds         []string `json:"secret_kinds,omitempty"`
 	FailureHandlerKinds []string `json:"failure_handler_kinds,omitempty"`
 
+	Full          bool     `json:"full,omitempty"`
 	HeartbeatOnly bool     `json:"heartbeat_only,omitempty"`
 	NoWait        bool     `json:"no_wait,omitempty"`
 	Samples       []sample `json:"samples,omitempty"`

@@ -35,7 +35,7 @@ func readResponse(request call, response *http.Response, text []byte, result any
 		}
 		excerpt = []byte(err.Error())
 	}
-	failure := clusterError(text)
+	failure := clusterError(request.path, text)
 	if failure == nil {
 		failure = &Error{Reason: "INTERNAL", isForeign: true, Message: fmt.Sprintf(
 			"unexpected response with status %d from %s, which is not from a JobTracker: %q; check the address and any proxy",
@@ -47,7 +47,7 @@ func readResponse(request call, response *http.Response, text []byte, result any
 	default:
 		isCut := bytes.HasPrefix(text, []byte("{")) && !json.Valid(text)
 		isUnusable := status < 300 && (isCut || !request.isFirstPoll)
-		failure.Retryable = failure.Reason == "STREAM_REPLACED" || failure.isForeign && (status >= 500 || isUnusable)
+		failure.Retryable = failure.Reason == "STREAM_REPLACED" || failure.isFromOldJobTracker || failure.isForeign && (status >= 500 || isUnusable)
 	}
 	seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
 	failure.status, failure.retryAfter = status, min(time.Duration(seconds)*time.Second, retryAfterMax)
@@ -76,7 +76,7 @@ func (c call) accepts(text []byte) bool {
 }
 
 // clusterError returns nil unless text is the API's error body. Other products use the same format, but with their own domain.
-func clusterError(text []byte) *Error {
+func clusterError(path string, text []byte) *Error {
 	var body struct {
 		Error struct {
 			Message string
@@ -94,6 +94,7 @@ func clusterError(text []byte) *Error {
 			failure.Reason = detail.Reason
 		}
 		failure.addViolations(detail.FieldViolations)
+		failure.noteOldJobTracker(path, detail.FieldViolations)
 	}
 	if failure.Reason == "" {
 		return nil
@@ -101,7 +102,7 @@ func clusterError(text []byte) *Error {
 	return failure
 }
 
-type violation struct{ Field string }
+type violation struct{ Field, Description string }
 
 func (e *Error) addViolations(violations []violation) {
 	for _, each := range violations {
@@ -132,4 +133,4 @@ func exceedsProxyLimit(err error) bool {
 }
 
 // rejectsContent reports whether the cluster itself will never accept the request.
-func rejectsContent(err error) bool { return errors.Is(err, ErrInvalid) && !failureOf(err).isForeign }
+func rejectsContent(err error) bool { return errors.Is(err, ErrInvalid) && !isOutage(err) }

@@ -53,6 +53,8 @@ type session struct {
 	connected chan struct{}
 	// isDrainedByOperator can become false again. Such a TaskTracker gets no new jobs, but keeps running.
 	isDrainedByOperator atomic.Bool
+	// hasOldLeader is true while the polls come from a leader that may not understand this SDK's results.
+	hasOldLeader atomic.Bool
 	// background counts the SDK's goroutines, but not those of jobs, which may never end.
 	background sync.WaitGroup
 
@@ -223,6 +225,7 @@ func (s *session) pollUntilLeft() error {
 		if err != nil || body.Leave {
 			return err
 		}
+		s.noteLeaderLevel(response.Limits.LeaderLevel)
 		s.isDrainedByOperator.Store(response.Drain.Draining)
 		if response.Drain.Leave {
 			s.drain(0, nil)
@@ -301,6 +304,7 @@ func (s *session) describe(number int) pollRequest {
 	request.Running, request.Owed = append(sortedKeys(s.running), sortedKeys(s.returning)...), sortedKeys(s.owed)
 	request.Owed, s.redelivered = append(request.Owed, s.redelivered...), nil
 	request.Draining, request.Leave = s.isDraining, s.isDraining && s.isIdle()
+	request.Full = s.hasOldLeader.Load()
 	request.Samples = s.samples.forPoll(time.Now(), request.Leave)
 	if !request.Leave {
 		s.waitingPoll = &request
@@ -333,7 +337,7 @@ func (s *session) apply(response pollResponse, sent time.Time) {
 func (s *session) acceptsJobs() bool {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	return time.Now().Before(s.leaseUntil) && !s.isDraining && !s.isDrainedByOperator.Load()
+	return time.Now().Before(s.leaseUntil) && !s.isDraining && !s.isDrainedByOperator.Load() && !s.hasOldLeader.Load()
 }
 
 func (s *session) acceptAll(jobs []*push) {
@@ -372,7 +376,7 @@ func (s *session) accept(job *push) {
 		reason = returnUnknownKind
 	case s.isDraining:
 		reason = returnDraining
-	case len(s.running) >= s.slots && s.occupiedSlots() >= s.slots:
+	case s.hasOldLeader.Load(), len(s.running) >= s.slots && s.occupiedSlots() >= s.slots:
 		reason = returnNoSlot
 	default:
 		s.start(job, handler)

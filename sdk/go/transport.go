@@ -40,7 +40,7 @@ type transport struct {
 	current          atomic.Int32
 	unreachableUntil []atomic.Int64
 	elections        election.Watch
-	warnings         throttledLog
+	warnings, advice throttledLog
 	plans            planLog
 	logger           *slog.Logger
 	// retriesSetupErrors treats a TLS problem like an outage, for the clients of New.
@@ -142,6 +142,9 @@ func (t *transport) send(ctx context.Context, request call, response any) (time.
 		}
 		if failure.Reason == "DEADLINE_EXCEEDED" {
 			request.timeouts++
+		}
+		if failure.isFromOldJobTracker && t.advice.isDue() {
+			cmp.Or(t.logger, slog.Default()).Error("a request of the TaskTracker is rejected and retried; "+upgradeAdvice, "error", failure)
 		}
 		if firstUnknown == nil && failure.MaybeDone && !failure.isProxyRejection {
 			firstUnknown = failure

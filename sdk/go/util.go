@@ -129,10 +129,15 @@ func truncateMiddle(text string, bytesMax int) string {
 type throttledLog struct{ next atomic.Int64 }
 
 func (t *throttledLog) warn(logger *slog.Logger, message string, err error) {
-	now, next := time.Now(), t.next.Load()
-	if now.Unix() >= next && t.next.CompareAndSwap(next, now.Add(warningInterval).Unix()) {
+	if t.isDue() {
 		cmp.Or(logger, slog.Default()).Warn(message, "error", err)
 	}
+}
+
+// isDue returns true once per interval.
+func (t *throttledLog) isDue() bool {
+	now, next := time.Now(), t.next.Load()
+	return now.Unix() >= next && t.next.CompareAndSwap(next, now.Add(warningInterval).Unix())
 }
 
 // recent is a map that evicts its oldest key beyond recentMax entries.
