@@ -14,6 +14,8 @@ from typing import Any
 #: A response value that makes the mock close the connection without responding.
 HANG_UP: Any = "hang up"
 TIMEOUT = 20
+#: A TaskTracker takes no jobs from a leader with a lower level.
+LEADER_LEVEL = 21
 
 
 class Request:
@@ -209,7 +211,7 @@ class Leader:
             "stop_working_after": self._stop_working_after,
             "jobs": list(self.jobs.values()),
             "stop": stop,
-            "limits": self.limits,
+            "limits": {"leader_level": LEADER_LEVEL, **self.limits},
         }
 
     def _report(self, report: dict[str, Any]) -> Any:

@@ -7,6 +7,7 @@ from typing import Any
 
 from ..errors import NotAllowed, NotApplied, OutcomeUnknown, RaftsmanError, Rejected, rejection
 from ._http import HttpResponse
+from ._old_servers import unknown_field
 from ._request import Request, Sender
 
 #: The statuses with which the cluster asks for a retry.
@@ -67,6 +68,14 @@ class AttemptFailed(Exception):
         self.error, self.retry_after, self.is_outage = error, retry_after, is_outage
 
 
+class OldJobTracker(AttemptFailed):
+    """A JobTracker does not know a field of a worker's request. Another one, or the same after its upgrade, accepts it."""
+
+    def __init__(self, target: str, field: str) -> None:
+        text = f"a JobTracker is older than this SDK, and does not know the field {field} of {target}"
+        super().__init__(NotApplied(text, reason="INVALID_ARGUMENT", retryable=True), is_outage=False)
+
+
 def is_complete(request: Request, value: dict[str, Any]) -> bool:
     """Whether the body of a successful response has what the cluster returns for this request."""
     route = request.target[len("/v1/") :].partition("?")[0]
@@ -87,8 +96,9 @@ def is_complete(request: Request, value: dict[str, Any]) -> bool:
     return value.get(_REQUIRED_FIELDS.get(f"{request.method} {route}") or _required_field(request.method, route)) is not None
 
 
-def response_error(sender: Sender, response: HttpResponse, value: Any) -> Exception:
+def response_error(request: Request, response: HttpResponse, value: Any) -> Exception:
     """Returns `AttemptFailed` if an unsuccessful response is retried, and otherwise the error for the caller."""
+    sender = request.sender
     try:
         error = value["error"]
         details = {detail["@type"].rpartition(".")[2]: detail for detail in error.get("details", [])}
@@ -99,6 +109,8 @@ def response_error(sender: Sender, response: HttpResponse, value: Any) -> Except
         return _foreign_error(sender, response)
     if details["ErrorInfo"].get("domain") != "raftsman" or response.status < 400:
         return _foreign_error(sender, response)
+    if field := unknown_field(request, fields):
+        return OldJobTracker(request.target, field)
     maybe_done = response.headers.get("x-raftsman-outcome") != "not-applied"
     is_outage = response.status in _RETRYABLE_STATUSES or reason == "STREAM_REPLACED"
     if is_outage or (response.status >= 500 and sender is not Sender.CLIENT):

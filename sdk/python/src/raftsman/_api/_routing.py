@@ -1,5 +1,6 @@
 """Chooses the JobTracker, the timeout and the delay for each attempt at a request. It performs no I/O."""
 
+import logging
 import random
 import time
 import weakref
@@ -12,9 +13,10 @@ from ._access import Access, ConnectionSetupError, Dialer
 from ._connection import SLOW_AFTER, Timeouts
 from ._http import HttpResponse
 from ._leader_watch import LeaderWatch, News
+from ._old_servers import UPGRADE_ADVICE
 from ._plans import warning_log
 from ._request import Request, Sender
-from ._responses import AttemptFailed, final_error, is_complete, response_error
+from ._responses import AttemptFailed, OldJobTracker, final_error, is_complete, response_error
 from ._window import SMALL_BYTES_MAX
 
 #: The range of the exponential backoff that applies after every JobTracker has been tried without success.
@@ -57,7 +59,7 @@ class Router:
         self.dialer = Dialer(access)
         self.addresses = self.dialer.addresses
         self.current = 0
-        self.throttled_log = ThrottledLog()
+        self.throttled_log, self.advice_log = ThrottledLog(), ThrottledLog(logging.ERROR)
         #: With one address, such as that of a load balancer, there is no other JobTracker to ask or to move to.
         self.watch = LeaderWatch(self.dialer) if len(set(self.addresses)) > 1 else None
         #: The latest news that `current` reflects.
@@ -88,7 +90,7 @@ class Router:
         """Returns the body of a successful response. Raises `AttemptFailed` or a permanent error for any other."""
         value = response.value()
         if response.status >= 300 or not isinstance(value, dict) or not is_complete(request, value):
-            raise response_error(request.sender, response, value)
+            raise response_error(request, response, value)
         if request.mutates:
             warning_log.add(value)
         # Later requests go straight to the leader that a follower has named, if it has a configured address.
@@ -194,7 +196,9 @@ class Retries:
 
     def _on_worker_failure(self, error: AttemptFailed, delay: float) -> None:
         """A worker has no caller who would see the error, so it logs all but the short outage of a leader change."""
-        if error.error.reason == "INTERNAL" or self._backoff == _BACKOFF_MAX:
+        if isinstance(error, OldJobTracker):
+            self._router.advice_log.warn("%s, so the request is retried; %s", error, UPGRADE_ADVICE)
+        elif error.error.reason == "INTERNAL" or self._backoff == _BACKOFF_MAX:
             self._router.throttled_log.warn("the request for %s failed, retrying: %s", self._request.target, error)
         if self._request.is_splittable and not error.is_outage:
             self._content_failures += 1

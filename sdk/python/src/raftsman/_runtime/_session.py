@@ -17,6 +17,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from .._api._heartbeats import PollHeartbeats
+from .._api._old_servers import LEADER_LEVEL_MIN, OLD_LEADER
 from .._api._shared_polls import SharedPolls
 from .._api._transport import RequestAborted, Response, Transport, long_poll
 from .._encoding._time_format import parse_duration
@@ -129,6 +130,8 @@ class Session:
         self._draining = False
         #: An operator's drain keeps new executions away, but does not end the session.
         self._is_drained_by_operator = False
+        #: Whether the newest poll came from a leader that may not understand this SDK's results.
+        self._has_old_leader = False
         self._drain_until = self._lease = self._lease_until = self._idle_since = float("inf")
         #: When the request that obtained the lease was sent.
         self._lease_from = float("-inf")
@@ -179,6 +182,8 @@ class Session:
             return "not connected to the cluster yet"
         if time.monotonic() >= self._lease_until:
             return f"no poll has succeeded for more than {self._lease:g} s"
+        if self._has_old_leader:
+            return OLD_LEADER
         if self._reporter.oldest_result_age() >= self._lease:
             return f"a result has been undeliverable for more than {self._lease:g} s"
         if self._processes and not self._processes.usable_slots:
@@ -241,8 +246,12 @@ class Session:
                 self._obey_exit_request(response.value)
             with self._changed:
                 del self._polls[body["poll_number"]]
+                had_old_leader = self._has_old_leader
                 if response:
                     self._apply_response(*response, is_newest=body["poll_number"] == self._poll_number)
+                has_met_old_leader = self._has_old_leader and not had_old_leader
+            if has_met_old_leader:
+                logger.error(OLD_LEADER)
             if response and not self.connected.is_set():
                 self.connected.set()
                 self._on_connected()
@@ -283,7 +292,7 @@ class Session:
             body["fixed_identity"] = True
         if samples:
             body["samples"] = samples
-        if (self._group or self._processes) and not offer:
+        if self._has_old_leader or ((self._group or self._processes) and not offer):
             body["full"] = True
         if not self.connected.is_set():
             body["no_wait"] = True
@@ -369,6 +378,7 @@ class Session:
         if self._processes:
             self._processes.stalled_after = self._lease
         if is_newest:
+            self._has_old_leader = response.get("limits", {}).get("leader_level", 0) < LEADER_LEVEL_MIN
             self._is_drained_by_operator = bool(response.get("drain", {}).get("draining"))
             self._granted_slots = int(response.get("slots") or self._concurrency)
             self._idle_poll_number = -1 if response.get("jobs") else self._poll_number
@@ -391,7 +401,7 @@ class Session:
         return time.monotonic() < self._lease_until and not self._closed.is_set()
 
     def _asks_for_jobs(self) -> bool:
-        return self.connected.is_set() and self._has_lease() and not self._draining
+        return self.connected.is_set() and self._has_lease() and not self._draining and not self._has_old_leader
 
     def _accept_carried(self, jobs: list[dict[str, Any]]) -> None:
         """Takes the jobs in the response to a result."""
@@ -420,7 +430,7 @@ class Session:
             self._return_execution(execution, "UNKNOWN_KIND")
         elif self._draining:
             self._return_execution(execution, "DRAINING")
-        elif not self._acquire_slot(execution, self._granted_slots):
+        elif self._has_old_leader or not self._acquire_slot(execution, self._granted_slots):
             self._return_execution(execution, "NO_SLOT")
         else:
             self._start(push, function)
