@@ -26,6 +26,7 @@ final class ApiClient implements Closeable {
 
     private final Duration requestTimeout;
     private final PlanWarnings warnings = new PlanWarnings();
+    private final OldServers oldServers = new OldServers();
 
     ApiClient(Access access, Duration requestTimeout) {
         this(new ConnectionPool(access), requestTimeout);
@@ -242,7 +243,7 @@ final class ApiClient implements Closeable {
                 request.maybeDone |= request.key != null && isUncertain && (error.isTransient() || error.status >= 500);
                 // After a rejection, the jobs of a shared request would be sent again under other keys.
                 request.maybeDone |= request.isShared && attempt.hasLostResponse;
-                failure = ErrorMapper.of(error, request.maybeDone);
+                failure = oldServers.reclassify(request.path, ErrorMapper.of(error, request.maybeDone));
                 if (hasSharedHeader && request.maybeDone && "REQUEST_TOO_LARGE".equals(failure.reason())) {
                     // The pool has repeated the request with its first headers.
                     continue;

@@ -57,6 +57,7 @@ final class Poller {
     private volatile int resultLinesBytesMax;
     private volatile int progressMessageBytesMax;
     private volatile boolean isDrainedByOperator;
+    private volatile boolean hasOldLeader;
     private volatile Duration stopWorkingAfter = Duration.ofSeconds(7);
     private volatile Duration terminateGrace = TERMINATE_GRACE_DEFAULT;
 
@@ -141,6 +142,11 @@ final class Poller {
     /** Such a TaskTracker gets no new jobs, but keeps running. The operator can undo the drain. */
     boolean isDrainedByOperator() {
         return isDrainedByOperator;
+    }
+
+    /** Returns whether the last poll came from a leader that may not understand this SDK's results. */
+    boolean hasOldLeader() {
+        return hasOldLeader;
     }
 
     /** Returns whether the cluster has been unreachable for so long that it may have reclaimed the executions. */
@@ -322,6 +328,9 @@ final class Poller {
         body.put("owed", executions.unacknowledgedTokens());
         body.put("draining", owner.isDraining());
         body.put("leave", isFinalPoll);
+        if (hasOldLeader) {
+            body.put("full", true);
+        }
         if (!hasResponse) {
             body.put("no_wait", true);
         }
@@ -339,6 +348,7 @@ final class Poller {
         originBytesMax = (int) Json.number(limits, "error_origin_bytes_max", ORIGIN_BYTES_MAX);
         resultLinesBytesMax = (int) Json.number(limits, "result_lines_bytes_max", 0);
         progressMessageBytesMax = (int) Json.number(limits, "progress_message_bytes_max", 0);
+        noteLeaderLevel(Json.number(limits, "leader_level", 0));
         executions.acknowledgeSamples(response);
         isDrainedByOperator = Boolean.TRUE.equals(drain.get("draining"));
         logBytesMax = (int) Json.number(limits, "biz_log_bytes_max", 64 << 10);
@@ -357,9 +367,17 @@ final class Poller {
         previousJobs = jobs;
     }
 
+    private void noteLeaderLevel(long level) {
+        boolean isOld = level < OldServers.LEADER_LEVEL_MIN;
+        if (isOld && !hasOldLeader) {
+            LOG.error(OldServers.OLD_LEADER, null);
+        }
+        hasOldLeader = isOld;
+    }
+
     /** Returns whether the response to a result may carry jobs. */
     boolean acceptsJobs() {
-        return hasResponse && !isCutOff() && !owner.isDraining() && !isDrainedByOperator;
+        return hasResponse && !isCutOff() && !owner.isDraining() && !isDrainedByOperator && !hasOldLeader;
     }
 
     /** Starts the new jobs in the response to a poll or a result. Returns the execution ids of all its jobs. */

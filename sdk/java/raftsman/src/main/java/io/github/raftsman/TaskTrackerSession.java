@@ -444,6 +444,9 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         if (poller.isCutOff()) {
             return poller.explain("no poll has succeeded for " + Json.duration(limit));
         }
+        if (poller.hasOldLeader()) {
+            return OldServers.OLD_LEADER;
+        }
         if (executions.hasCompletionOlderThan(limit)) {
             return "a result has been undeliverable for " + Json.duration(limit) + ": " + reporter.lastFailure();
         }
@@ -550,6 +553,10 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         }
         if (isTooLate || runner == null) {
             returnUnstarted(execution, isTooLate ? "DRAINING" : "UNKNOWN_KIND");
+            return;
+        }
+        if (poller.hasOldLeader()) {
+            returnUnstarted(execution, "NO_SLOT");
             return;
         }
         try {

@@ -2,7 +2,7 @@ package io.github.raftsman;
 
 import java.time.Duration;
 
-/** Logs a recurring warning at most once per interval. */
+/** Logs a recurring problem at most once per interval. */
 final class ThrottledLog {
     private static final Duration INTERVAL = Duration.ofSeconds(30);
 
@@ -13,10 +13,23 @@ final class ThrottledLog {
         this.log = log;
     }
 
-    synchronized void warn(String text) {
-        if (MonotonicClock.hasPassed(nextAt)) {
-            nextAt = MonotonicClock.deadlineAfter(INTERVAL);
+    void warn(String text) {
+        if (isDue()) {
             log.warn(text, null);
         }
+    }
+
+    void error(String text) {
+        if (isDue()) {
+            log.error(text, null);
+        }
+    }
+
+    private synchronized boolean isDue() {
+        boolean isDue = MonotonicClock.hasPassed(nextAt);
+        if (isDue) {
+            nextAt = MonotonicClock.deadlineAfter(INTERVAL);
+        }
+        return isDue;
     }
 }

@@ -22,7 +22,8 @@ public final class WorkerHealth {
     /**
      * Returns whether the TaskTracker takes jobs and delivers their results.
      *
-     * @return false before it connects, while it drains or is disconnected, and while a result is undeliverable
+     * @return false before it connects, while it drains or is disconnected, while the leader is older than this SDK,
+     *     and while a result is undeliverable
      */
     public boolean isReady() {
         return reason.isEmpty();

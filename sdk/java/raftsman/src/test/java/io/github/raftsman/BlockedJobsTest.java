@@ -28,7 +28,7 @@ class BlockedJobsTest {
                             return Result.success();
                         })
                         .build()) {
-            cluster.limits = "{\"terminate_grace\":\"10ms\"}";
+            cluster.terminateGrace = "10ms";
             tracker.start();
             cluster.push("1", "hang", TIMEOUT);
             assertEquals(

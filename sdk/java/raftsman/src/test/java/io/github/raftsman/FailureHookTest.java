@@ -102,7 +102,7 @@ class FailureHookTest {
 
     @Test
     void blockedJobShowsItsStackAndReachesTheHook() throws InterruptedException {
-        cluster.limits = "{\"terminate_grace\":\"10ms\"}";
+        cluster.terminateGrace = "10ms";
         assertMentions(
                 "ignoreInterrupts",
                 resultOf("blocks", TIMEOUT + ",\"retries_left\":2").get("error"));

@@ -26,6 +26,9 @@ import java.util.function.Predicate;
 
 /** A scriptable JobTracker for tests. By default it assigns no jobs and accepts every report. */
 final class FakeJobTracker implements AutoCloseable {
+    /** The limit without which a TaskTracker takes no jobs. */
+    static final String LEADER_LEVEL = "\"leader_level\":21";
+
     private static final long SECONDS = 20;
 
     final BlockingQueue<RecordedRequest> requests = new LinkedBlockingQueue<>();
@@ -41,7 +44,8 @@ final class FakeJobTracker implements AutoCloseable {
     private final Map<String, String> stops = Collections.synchronizedMap(new LinkedHashMap<>());
     volatile String stopWorkingAfter = "7s";
     volatile String drain = "";
-    volatile String limits = "{}";
+    /** Null omits the limit. */
+    volatile String terminateGrace;
 
     static final class RecordedRequest {
         final String route;
@@ -189,7 +193,8 @@ final class FakeJobTracker implements AutoCloseable {
             pause();
         }
         return Response.ok("{\"session_id\":\"1.0\",\"stop_working_after\":\"" + stopWorkingAfter + "\",\"jobs\":["
-                + String.join(",", pushed) + "],\"stop\":[" + String.join(",", stopped) + "],\"limits\":" + limits
+                + String.join(",", pushed) + "],\"stop\":[" + String.join(",", stopped) + "],\"limits\":{"
+                + LEADER_LEVEL + (terminateGrace == null ? "" : ",\"terminate_grace\":\"" + terminateGrace + '"') + "}"
                 + drain + "}");
     }
 

@@ -220,8 +220,8 @@ class TaskTrackerTest {
             return null;
         });
         jobTracker.await("return");
-        String pushAgain =
-                "{\"session_id\":\"2.0\",\"stop_working_after\":\"1h\",\"jobs\":[{\"execution\":\"7\",\"kind\":\"k\"}]}";
+        String pushAgain = "{\"session_id\":\"2.0\",\"stop_working_after\":\"1h\",\"limits\":{"
+                + FakeJobTracker.LEADER_LEVEL + "},\"jobs\":[{\"execution\":\"7\",\"kind\":\"k\"}]}";
         jobTracker.on("POST /v1/poll", any -> Response.ok(pushAgain));
         jobTracker.requests.clear();
         assertTrue(jobTracker.await(PollOrder.after(jobTracker.await("poll"))).lists("running", "7"));
