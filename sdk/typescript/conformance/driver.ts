@@ -237,7 +237,7 @@ async function runWorker(command: Command): Promise<void> {
   } catch (error) {
     write({ event: "left", ...toError(error) });
   }
-  if (shutdown.signal.aborted) process.exit(0);
+  if (shutdown.signal.aborted && !command.outlives_worker) process.exit(0);
 }
 
 /** `node:readline` also ends a line at U+2028 and U+2029, which a JSON string may contain unescaped. */

@@ -64,10 +64,22 @@ export class Cancellation {
 
 export type Signal = AbortSignal | Cancellation;
 
+const backgroundSignals = new WeakSet<Signal>();
+
+/** From now on, new pauses and requests with this signal do not keep Node alive. */
+export function moveToBackground(signal: Signal): void {
+  backgroundSignals.add(signal);
+}
+
+export function isInBackground(signal?: Signal): boolean {
+  return signal !== undefined && backgroundSignals.has(signal);
+}
+
 /** Waits, and rejects with the signal's reason as soon as it is aborted. */
 export function pause(ms: number, signal?: Signal): Promise<void> {
   const { promise: elapsed, resolve } = Promise.withResolvers<void>();
   const timer = setTimeout(resolve, ms);
+  if (isInBackground(signal)) timer.unref();
   return abortable(elapsed, signal).finally(() => clearTimeout(timer));
 }
 

@@ -2,10 +2,23 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { type Condition, continueWith, defineJob, JobClient, type Step, type Stopped, type SubmitMiddleware, step } from "raftsman";
-import { type Body, collect, fakeJobTracker, fixture, until, untilAborted } from "./support.js";
+import { type Body, collect, fakeJobTracker, fixture, run, until, untilAborted } from "./support.js";
 
 const task = defineJob("task");
 const never = () => new Promise<never>(() => {});
+
+/** Runs a process whose worker closes as soon as its job has begun. The function returns `result`, which can use `closed`. */
+function runUntilDetached(options: string, result: string) {
+  const program = `
+    import { setTimeout } from "node:timers/promises";
+    import { defineJob, Worker } from "raftsman";
+    const worker = new Worker(${options}).handle(defineJob("task"), () => {
+      const closed = worker.close({ timeout: 0 });
+      return ${result};
+    });
+    await worker.run();`;
+  return run(process.execPath, ["--input-type=module", "--eval", program]);
+}
 
 describe("a worker", { concurrency: true }, () => {
   it("logs a failure with its kind, run, attempt and stack, and survives a broken listener", async (t) => {
@@ -45,23 +58,47 @@ describe("a worker", { concurrency: true }, () => {
     assert.equal(await job.result(), "done");
   });
 
-  it("returns a job that ignores the drain deadline", async (t) => {
+  it("returns a job that ignores the drain deadline only when its function has ended", async (t) => {
     const { client, newWorker } = fixture(t);
+    const { promise: finished, resolve: finish } = Promise.withResolvers<string>();
     let signal: AbortSignal | undefined;
     const worker = newWorker({ drainTimeout: 1 }).handle(task, (job) => {
       signal = job.signal;
-      return never();
+      return finished;
     });
     await worker.start();
     const job = await client.submit(task);
     await until(() => signal);
     await worker.close();
-    assert.equal(signal?.reason.code, "DRAINING");
+    assert.deepEqual([signal?.reason.code, (await job.get()).state], ["DRAINING", "EXECUTING"]);
+    finish("first worker");
     await newWorker()
       .handle(task, () => "second worker")
       .start();
     assert.equal(await job.result(), "second worker");
   });
+
+  it("reports a function that outlasts the drain before the process exits", async (t) => {
+    const { client, nodeGroup } = fixture(t);
+    const job = await client.submit(task);
+    await runUntilDetached(`{ nodeGroup: "${nodeGroup}" }`, `closed.then(() => setTimeout(1500, "late"))`);
+    assert.equal((await job.get()).state, "SUCCEEDED");
+  });
+
+  for (const [cluster, response] of [
+    ["responds", { stop_working_after: "1h" }],
+    ["fails", 503],
+    ["hangs", undefined],
+  ] as const) {
+    it(`does not keep the process alive for a pending function while the cluster ${cluster}`, async (t) => {
+      const jobs = [{ execution: "1", run_id: "1.0/0", kind: "task", attempt: 1 }];
+      const respond: Parameters<typeof fakeJobTracker>[1] = (_, body) =>
+        body.poll_number === 1 ? { stop_working_after: "1h", jobs } : setTimeout(20, response);
+      const addresses = [await fakeJobTracker(t, respond), await fakeJobTracker(t, respond)];
+      const { stderr } = await runUntilDetached(`{ addresses: "${addresses}" }`, "new Promise(() => {})");
+      assert.match(stderr, /did not stop; the worker keeps it/);
+    });
+  }
 
   it("fails blocked jobs, then itself, and never rounds a fencing token", async (t) => {
     const execution = "18446744073709551615";

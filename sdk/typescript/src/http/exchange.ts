@@ -19,11 +19,13 @@ export interface Exchange extends AttemptLimits {
   submitter?: string;
   signal: Signal;
   stream?: EventStream;
+  /** The exchange does not keep Node alive. */
+  isBackground?: boolean;
   /** Called at intervals while a slow response makes progress. */
   onSlowDownload?: () => void;
 }
 
-/** Reads a successful response line by line. `timeoutMs` then limits only the wait for its headers. It does not keep Node alive. */
+/** Reads a successful response line by line. `timeoutMs` then limits only the wait for its headers. */
 export interface EventStream {
   readTimeoutMs: number;
   /** An exception ends the exchange. */
@@ -59,7 +61,7 @@ const SLOW_DOWNLOAD_INTERVAL_MS = 500;
 
 /** Sends the request. It rejects with a `CallError` if there is no complete response. */
 export function exchange(message: Exchange, credentials: Credentials, agent: Agent): Promise<HttpResponse> {
-  const { address, method, path, body, requestId, isShared, submitter, signal, stream, onSlowDownload } = message;
+  const { address, method, path, body, requestId, isShared, submitter, signal, stream, isBackground, onSlowDownload } = message;
   const isTls = agent instanceof https.Agent;
   if (credentials.token && !isTls && !address.isLoopback) {
     return Promise.reject(new SetupError(`cannot send a token to ${address.name} in plain text; use TLS (https://, RAFTSMAN_CA_FILE)`));
@@ -82,7 +84,7 @@ export function exchange(message: Exchange, credentials: Credentials, agent: Age
     };
     request.on("error", fail);
     request.on("socket", (socket) => {
-      if (stream) socket.unref();
+      if (isBackground) socket.unref();
       wasSent = request.reusedSocket || !socket.connecting;
       if (!wasSent) socket.once(isTls ? "secureConnect" : "connect", () => (wasSent = true));
     });
@@ -114,7 +116,7 @@ export function exchange(message: Exchange, credentials: Credentials, agent: Age
       request.destroy();
       dropIdleConnections(agent, address);
     };
-    const timer = new ProgressTimer(message, onTimeout, { keepsNodeAlive: !stream });
+    const timer = new ProgressTimer(message, onTimeout, { keepsNodeAlive: !isBackground });
     writeBody(request, body, timer);
     const detach = onAbort(signal, () => fail(new Error("aborted")));
     cleanUp = () => {

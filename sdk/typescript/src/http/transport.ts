@@ -3,7 +3,7 @@ import type { LookupAddress } from "node:dns";
 import type { LookupFunction } from "node:net";
 import { CallError, isDenied } from "../errors.js";
 import { Log, type Logger } from "../logger.js";
-import { Cancellation, onAbort, pause, type Signal } from "../time.js";
+import { Cancellation, isInBackground, moveToBackground, onAbort, pause, type Signal } from "../time.js";
 import { clearTimeout, performance } from "../timers.js";
 import { Access, type Address, type ConnectionOptions, type Credentials } from "./access.js";
 import { type Cluster, ElectionWatch, SUBSCRIBE_TIMEOUT_MS } from "./election.js";
@@ -95,7 +95,15 @@ export class Transport {
       count: addresses.length,
       subscribe: (index, stream, signal) => {
         const address = addresses[index] as Address;
-        const message = { address, method: "GET", path: "/v1/leadership", timeoutMs: SUBSCRIBE_TIMEOUT_MS, stream, signal };
+        const message = {
+          address,
+          method: "GET",
+          path: "/v1/leadership",
+          timeoutMs: SUBSCRIBE_TIMEOUT_MS,
+          stream,
+          signal,
+          isBackground: true,
+        };
         return this.#send(message, this.#access.credentials());
       },
       onLeader: (event) => this.#onLeader(event),
@@ -171,6 +179,9 @@ export class Transport {
       const sentAt = performance.now();
       const [address, uploadMs] = [addresses[index] as Address, uploadAllowanceMs(request, body?.length ?? 0, timeouts)];
       const attempt = new Cancellation();
+      // This can change between the attempts of a call.
+      const isBackground = isInBackground(request.signal);
+      if (isBackground) moveToBackground(signal);
       try {
         signal.throwIfAborted();
         const response = await this.#watched(index, signal, {
@@ -185,6 +196,7 @@ export class Transport {
           deadline,
           uploadMs,
           onSlowDownload,
+          isBackground,
           signal: attempt,
         });
         const value = readResponse(request, response) as T;
@@ -240,6 +252,7 @@ export class Transport {
     const attempt = message.signal;
     const detach = onAbort(call, () => attempt.abort());
     const timer = this.#elections.startTimer(index);
+    if (message.isBackground) timer?.unref();
     this.#attempts.set(attempt, index);
     try {
       return await this.#attempt(message);

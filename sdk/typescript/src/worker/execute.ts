@@ -26,6 +26,8 @@ export interface Runner {
   retryUndecodable?: boolean;
   enforceAtMostOnce?: boolean;
   isFailureHandler?: boolean;
+  /** Its function runs in a child process, which the worker can kill. */
+  isIsolated?: boolean;
 }
 
 /** The key of the fallback handler among a worker's runners. No job has this kind. */

@@ -19,6 +19,8 @@ export interface Subscriber {
   readonly sharedPollNumber: BigInt64Array;
   /** The thread gives up on a block that lasts longer. */
   readonly blockMsMax: number;
+  /** Whether the timer must keep Node alive for it. */
+  readonly keepsNodeAlive: boolean;
   /** Returns the poll to repeat and how to send it, as JSON, if there is one. */
   announcement(): string | undefined;
   /** Gets the monotonic times of the previous tick and of this one. Returns whether it has deadlines to watch. */
@@ -128,6 +130,8 @@ class Heartbeats {
     const previous = Number(Atomics.load(this.#loopTick, 0));
     for (const subscriber of this.#ids.keys()) if (subscriber.onTick(previous, now)) this.#busyAt = now;
     if (this.#intervalMs === TICK_MS && now - this.#busyAt > IDLE_TICK_MS) this.#setInterval(IDLE_TICK_MS);
+    if (this.#ids.keys().some((subscriber) => subscriber.keepsNodeAlive)) this.#ticker?.ref();
+    else this.#ticker?.unref();
     Atomics.store(this.#loopTick, 0, BigInt(now + this.#intervalMs - TICK_MS));
   }
 }

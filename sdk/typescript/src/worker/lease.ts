@@ -12,6 +12,7 @@ export class Lease implements Subscriber {
   ms = 0;
   /** When the request that last renewed the lease was sent. The thread's polls do not count. */
   renewedAt = -Infinity;
+  keepsNodeAlive = true;
   readonly sharedUntil = sharedNumber();
   readonly sharedPollNumber = sharedNumber();
   #poll?: object;

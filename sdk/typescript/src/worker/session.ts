@@ -8,8 +8,8 @@ import { persist } from "../http/retry.js";
 import { isCredentialError, LONG_POLL_TIMEOUT_MS, type Response, type Transport } from "../http/transport.js";
 import type { Log } from "../logger.js";
 import { LEAVE_TIMEOUT_MS, type Member, Recent } from "../member.js";
-import { abortable, milliseconds } from "../time.js";
-import { performance, setImmediate, wallClock } from "../timers.js";
+import { abortable, milliseconds, moveToBackground } from "../time.js";
+import { clearTimeout, performance, setImmediate, setTimeout, wallClock } from "../timers.js";
 import { Attempts } from "./attempts.js";
 import { type Completion, ExecutionScope, execute, OTHER_KINDS, type Runner, runnerFor } from "./execute.js";
 import type { FailStore } from "./fail-store.js";
@@ -36,6 +36,8 @@ export interface SessionSettings {
   store?: FailStore;
   log: Log;
   onConnected(): void;
+  /** The drain is over, but the session continues in the background for the functions that are still pending. */
+  onDetached(): void;
   onCompleted(scope: ExecutionScope, completion: Completion): void;
   /** The cluster has ended the run for its timeout, but the function is still pending. */
   onDead(scope: ExecutionScope, completion: Completion): void;
@@ -56,6 +58,7 @@ interface Execution {
   isDead?: boolean;
   /** False while it waits for an earlier attempt of its run. */
   hasStarted: boolean;
+  isIsolated?: boolean;
 }
 
 interface Poll {
@@ -68,7 +71,7 @@ interface Poll {
 }
 
 const POLL_PATH = path("poll");
-/** How long jobs have to stop after the drain timeout. They are then returned to the cluster although they still run. */
+/** How long jobs have to stop after the drain timeout. The session then keeps the rest in the background. */
 const DRAIN_GRACE_MS = 2000;
 /** How long a drain waits for the first poll, whose response may have jobs to return. */
 const FIRST_POLL_WAIT_MS = 1200;
@@ -115,6 +118,9 @@ export class Session {
   #isDrainedByOperator = false;
   #drainUntil = Infinity;
   #idleSince = Infinity;
+  #isDetached = false;
+  /** Keeps Node alive while a detached session reports a function that has ended. */
+  #reportTimer?: NodeJS.Timeout;
 
   constructor(private readonly settings: SessionSettings) {
     const { member, log, store, transport } = settings;
@@ -150,6 +156,7 @@ export class Session {
       const cause = this.#rejection ?? "no JobTracker responded";
       if (this.#hasConnected) this.settings.log.write("error", `${cause} during shutdown, so results may be unreported`);
     } finally {
+      clearTimeout(this.#reportTimer);
       this.#lease.close();
       this.#sharedPolls.leave();
       this.#closed.abort();
@@ -370,6 +377,7 @@ export class Session {
       startTime: new Date(wallClock()).toISOString(),
       isBlocked: false,
       hasStarted: false,
+      isIsolated: runner.isIsolated,
     };
     this.#running.set(push.execution, execution);
     const start = () => {
@@ -378,6 +386,10 @@ export class Session {
     };
     const completion = await this.#attempts.run(scope, start).catch(unstartedCompletion);
     if (this.#abandoned.delete(execution)) return;
+    if (this.#isDetached && !this.#closed.signal.aborted) {
+      clearTimeout(this.#reportTimer);
+      this.#reportTimer = setTimeout(() => {}, LEAVE_TIMEOUT_MS);
+    }
     if (isReturning(signal) && completion.outcome.action === "EXECUTE_EXCEPTION") this.#interrupt(execution);
     else this.#complete(execution, this.#isDead(execution) ? { ...completion, hasIgnoredTimeout: true } : completion);
   }
@@ -446,7 +458,7 @@ export class Session {
         this.settings.onDead(execution.scope, blockedCompletion());
       }
       if (now >= (execution.timedOutAt ?? Infinity) + GRACES_UNTIL_FAILED * grace) this.#failBlocked(execution);
-      else if (now >= this.#drainUntil + DRAIN_GRACE_MS) {
+      else if (execution.isIsolated && now >= this.#drainUntil + DRAIN_GRACE_MS) {
         this.#abandoned.add(execution);
         this.#interrupt(execution);
       }
@@ -454,8 +466,21 @@ export class Session {
     this.#endOutdatedWait();
     this.#idleSince = this.#isDrained() ? Math.min(this.#idleSince, now) : Infinity;
     if (now >= this.#idleSince + FIRST_POLL_WAIT_MS && !this.#hasSeenSlowDownload) this.#connecting.abort();
-    if (now >= Math.min(this.#idleSince, this.#drainUntil + DRAIN_GRACE_MS) + LEAVE_TIMEOUT_MS) this.#closed.abort();
+    const graceEnd = this.#drainUntil + DRAIN_GRACE_MS;
+    if (this.#running.size > 0 && now >= graceEnd + (this.#hasUnreported() ? LEAVE_TIMEOUT_MS : 0)) this.#detach();
+    if (now >= Math.min(this.#idleSince, this.#isDetached ? Infinity : graceEnd) + LEAVE_TIMEOUT_MS) this.#closed.abort();
     return true;
+  }
+
+  /** A pending function may still commit its work, so no other worker must get its run while this process lives. */
+  #detach(): void {
+    if (this.#isDetached) return;
+    this.#isDetached = true;
+    this.#lease.keepsNodeAlive = false;
+    moveToBackground(this.#closed.signal);
+    for (const { push } of this.#running.values())
+      this.settings.log.write("warn", `${push.kind} ${push.run_id} did not stop; the worker keeps it until it ends or the process exits`);
+    this.settings.onDetached();
   }
 
   #failBlocked(execution: Execution): void {
@@ -468,7 +493,11 @@ export class Session {
   }
 
   #isDrained(): boolean {
-    return this.#isDraining && !this.#running.size && !this.#reporter.unacknowledged.size && !this.#reporter.returning.size;
+    return this.#isDraining && !this.#running.size && !this.#hasUnreported();
+  }
+
+  #hasUnreported(): boolean {
+    return this.#reporter.unacknowledged.size > 0 || this.#reporter.returning.size > 0;
   }
 }
 

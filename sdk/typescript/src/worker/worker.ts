@@ -243,7 +243,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
   handleIsolated<Payload, Result, Input>(definition: JobDefinition<Payload, Result, Input>, module: string | URL): this {
     this.#requireUnstarted("handleIsolated");
     checkDefinition(definition, "definition");
-    return this.#addRunner(definition, this.#children.handler(definition, module));
+    return this.#addRunner(definition, this.#children.handler(definition, module), { isIsolated: true });
   }
 
   /**
@@ -338,7 +338,8 @@ export class Worker extends EventEmitter<WorkerEvents> {
 
   /**
    * Stops taking jobs, waits for the running ones and leaves the cluster. After `timeout`, or when `signal` is aborted, their
-   * signals are aborted and they are returned to the cluster. `timeout` defaults to `drainTimeout`.
+   * signals are aborted. Those that stop are returned to the cluster, and the worker keeps the others in the background until they end
+   * or the process exits. `timeout` defaults to `drainTimeout`.
    */
   async close(options: { timeout?: Duration; signal?: AbortSignal } = {}): Promise<void> {
     checkCloseOptions(options);
@@ -355,7 +356,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
     this.#log.write("error", `an event listener failed: ${describe(error)}`);
   }
 
-  #addRunner(definition: AnyJobDefinition, handler: Runner["handler"], role?: Pick<Runner, "isFailureHandler">): this {
+  #addRunner(definition: AnyJobDefinition, handler: Runner["handler"], role?: Pick<Runner, "isFailureHandler" | "isIsolated">): this {
     if (this.#runners.has(definition.kind))
       throw invalidArgument("kind", `"${definition.kind}" already has a handler; register each kind once`);
     const { middleware = [], retryUndecodable, enforceAtMostOnce = true } = this.#options;
@@ -373,6 +374,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
     const member = newMember(nodeGroup, store?.identity ?? this.#options.identity ?? generateIdentity());
     const hasFixedIdentity = Boolean(store || this.#options.identity);
     const { promise: connected, resolve: onConnected } = Promise.withResolvers<void>();
+    const { promise: detached, resolve: onDetached } = Promise.withResolvers<void>();
     void connected.then(checkServedKindsSoon);
     const definitions = [...this.#runners.values()].map((runner) => runner.definition);
     const removeServedKinds = addServedKinds({ nodeGroup, definitions, log: this.#log });
@@ -380,18 +382,18 @@ export class Worker extends EventEmitter<WorkerEvents> {
     const onCompleted = (scope: ExecutionScope, completion: Completion) => this.#announce(scope, completion);
     const onDead = (scope: ExecutionScope, completion: Completion) => this.#failures.report(scope, completion, eventOf(scope, completion));
     const settings = { transport: this.#transport, log: this.#log, runners: this.#runners, member, concurrency, labels, blockedMax, store };
-    const listeners = { onConnected, onCompleted, onDead, onFailure };
+    const listeners = { onConnected, onDetached, onCompleted, onDead, onFailure };
     this.#session = new Session({ ...settings, ...listeners, hasFixedIdentity, eventLoopBlockMsMax: milliseconds(eventLoopBlockMax) });
-    const ended = this.#session
+    const left = this.#session
       .run()
       .catch(onFailure)
-      .finally(() => {
-        this.#hasEnded = true;
-        this.#closing.abort();
-        this.#transport.close();
-        removeServedKinds();
-        return Promise.all([this.#children.close(), this.#failures.flush()]);
-      });
+      .finally(() => this.#transport.close());
+    const ended = Promise.race([left, detached]).finally(() => {
+      this.#hasEnded = true;
+      this.#closing.abort();
+      removeServedKinds();
+      return Promise.all([this.#children.close(), this.#failures.flush()]);
+    });
     const registered = this.#register(nodeGroup, ended).catch((error) => this.#closing.signal.aborted || onFailure(error));
     this.#closed = Promise.all([ended, registered]).then(() => {});
     return Promise.all([Promise.race([connected, ended]), registered]).then(async () => {
