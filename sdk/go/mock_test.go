@@ -193,16 +193,24 @@ func TestBlockedJobsFailAndStopTheTaskTracker(t *testing.T) {
 	equal(t, strings.Count(all, `"action":"EXECUTE_FAILED","error":"did not stop after its run timeout"`), 2)
 }
 
-func TestJobThatIgnoresTheShutdownIsReturned(t *testing.T) {
-	tracker, reports := serveJobs(t, `{"execution":"1","run_id":"1.0/0","kind":"echo"}`)
+func TestJobThatIgnoresTheShutdownReportsItsResultAfterRunHasReturned(t *testing.T) {
+	tracker, reports := serveJobs(t, `{"execution":"1","run_id":"1.0/0","kind":"slow"}`)
+	started, finish := make(chan struct{}), make(chan struct{})
+	tracker.Fallback = func(context.Context, *raftsman.Execution) ([]byte, error) {
+		close(started)
+		<-finish
+		return nil, nil
+	}
 	tracker.DrainTimeout = time.Millisecond
 	ctx, stop := context.WithCancel(testContext(t))
 	done := make(chan error)
 	go func() { done <- tracker.Run(ctx) }()
-	equal(t, receive(t, reports), "started")
+	receive(t, started)
 	stop()
 	equal(t, receive(t, done), nil)
-	contains(t, receive(t, reports), "INTERRUPTED")
+	tracker.Client.Close()
+	close(finish)
+	contains(t, receive(t, reports), "EXECUTE_SUCCESS")
 }
 
 // The cluster keeps pushing the execution, although it acknowledges every return.

@@ -19,11 +19,11 @@ func (s *session) maintainSchedules() {
 		// A missing role is a mistake in the deployment, which waiting would hide.
 		return isOutage(err) || client.check() == nil && client.mayBeRotation(err) && !hasReason(err, "PERMISSION_DENIED")
 	}}
-	registered, err := r.registerAll(s.ctx, t.Schedules)
+	registered, err := r.registerAll(s.foreground, t.Schedules)
 	if t.ScheduleSet != "" && err == nil {
 		err = client.check()
 	}
-	if err != nil && s.ctx.Err() == nil {
+	if err != nil && s.foreground.Err() == nil {
 		s.drain(t.DrainTimeout, err)
 	} else if err == nil && t.ScheduleSet != "" {
 		s.keepDeclaring(r, registered)
@@ -38,22 +38,22 @@ func (s *session) keepDeclaring(r *registrar, schedules map[taskKey]Schedule) {
 	}
 	request := post(apiPath("job-sets", set, "declare"), object{"tasks": tasks}.set("prune_after", s.tracker.PruneAfter), "renew_after")
 	var warnings throttledLog
-	for delay, interval := time.Duration(0), declareDelayMax; sleep(s.ctx, delay); {
+	for delay, interval := time.Duration(0), declareDelayMax; sleep(s.foreground, delay); {
 		var response struct {
 			Pruned, Missing []taskKey
 			RenewAfter      duration `json:"renew_after"`
 		}
-		err := r.client.request(s.ctx, request, &response)
+		err := r.client.request(s.foreground, request, &response)
 		if err == nil {
 			interval = max(time.Duration(response.RenewAfter), backoffMin)
 			for _, task := range response.Pruned {
 				s.logger.Info("schedule pruned because no process declares it", "schedule", task.TaskID, "node_group", task.NodeGroup)
 			}
-			delay, err = interval, r.restore(s.ctx, schedules, response.Missing)
+			delay, err = interval, r.restore(s.foreground, schedules, response.Missing)
 		} else {
 			delay = min(max(2*delay, backoffMin), interval)
 		}
-		if err != nil && s.ctx.Err() == nil {
+		if err != nil && s.foreground.Err() == nil {
 			warnings.warn(s.logger.With("schedule_set", set), "cannot declare the schedules; retrying", err)
 		}
 	}

@@ -36,6 +36,8 @@ type session struct {
 	logger   *slog.Logger
 	warnings throttledLog
 	who      Who
+	// traits has the fields that all polls share. They are read once, because the session can outlast Run.
+	traits   pollRequest
 	store    *resultStore
 	results  batcher[resultAck]
 	lines    batcher[linesAck]
@@ -49,6 +51,11 @@ type session struct {
 	connecting          context.Context
 	stopConnecting      context.CancelFunc
 	hasSeenSlowDownload atomic.Bool
+	// foreground ends with the session, or when it is detached.
+	foreground    context.Context
+	endForeground context.CancelFunc
+	// detached is closed when Run returns although job functions are still running. The session then continues for them.
+	detached chan struct{}
 	// connected is closed when the first poll has been applied.
 	connected chan struct{}
 	// isDrainedByOperator can become false again. Such a TaskTracker gets no new jobs, but keeps running.
@@ -108,6 +115,8 @@ func newSession(ctx context.Context, tracker *TaskTracker) *session {
 	}
 	s.ctx, s.abort = context.WithCancelCause(context.WithoutCancel(ctx))
 	s.connecting, s.stopConnecting = context.WithCancel(s.ctx)
+	s.foreground, s.endForeground = context.WithCancel(s.ctx)
+	s.detached = make(chan struct{})
 	s.attempts.byRun = map[string]*attempt{}
 	s.results.send, s.lines.send = s.completeShared, s.reportShared
 	s.samples = newSamples(time.Now(), s.addGauges)
@@ -116,7 +125,7 @@ func newSession(ctx context.Context, tracker *TaskTracker) *session {
 
 // addGauges requires the mutex.
 func (s *session) addGauges(current *sample) {
-	current.Running, current.Slots = len(s.running), max(s.tracker.Slots, 1)
+	current.Running, current.Slots = len(s.running), s.traits.Capacity
 	if s.store != nil {
 		current.FailStoreBytes = s.store.size()
 	}
@@ -127,6 +136,7 @@ func (s *session) close() { s.abort(ErrDisconnected) }
 
 func (s *session) run(ctx context.Context) error {
 	s.who = newWho(s.tracker.NodeGroup, s.tracker.Identity)
+	s.traits = s.describeTraits()
 	if err := s.resendStoredResults(); err != nil {
 		return err
 	}
@@ -138,16 +148,13 @@ func (s *session) run(ctx context.Context) error {
 	if !s.tracker.SkipSchedules {
 		s.background.Go(s.maintainSchedules)
 	}
-	err := s.pollUntilLeft()
-	if s.ctx.Err() != nil {
-		s.logger.Warn("stopped without notifying the cluster, because no JobTracker responded in time")
-		err = nil
+	ended := make(chan error, 1)
+	go func() { ended <- s.serve() }()
+	var err error
+	select {
+	case err = <-ended:
+	case <-s.detached:
 	}
-	// With the mutex, the response to a result cannot start a job during the wait.
-	s.mutex.Lock()
-	s.close()
-	s.mutex.Unlock()
-	s.background.Wait()
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	if err == nil && len(s.owed) > 0 && s.store == nil {
@@ -157,6 +164,23 @@ func (s *session) run(ctx context.Context) error {
 		return err
 	}
 	return errors.Join(s.failure, err)
+}
+
+// serve returns when the session and its goroutines have ended.
+func (s *session) serve() error {
+	err := s.pollUntilLeft()
+	if s.ctx.Err() != nil {
+		s.logger.Warn("stopped without notifying the cluster, because no JobTracker responded in time")
+		err = nil
+	} else if err != nil && isClosed(s.detached) {
+		s.logger.Error("cannot keep the unfinished jobs, so they will run again", "error", err)
+	}
+	// With the mutex, the response to a result cannot start a job during the wait.
+	s.mutex.Lock()
+	s.close()
+	s.mutex.Unlock()
+	s.background.Wait()
+	return err
 }
 
 // drain stops accepting executions. A timeout of 0 sets no deadline. A failure becomes the error of Run.
@@ -289,9 +313,9 @@ func (s *session) retryIf(isTemporary bool, err error) bool {
 	return isTemporary
 }
 
-func (s *session) describe(number int) pollRequest {
+func (s *session) describeTraits() pollRequest {
 	t := s.tracker
-	request := pollRequest{Who: s.who, Number: number, Capacity: max(t.Slots, 1), Kinds: []string{}, Labels: t.Labels, SecretKinds: t.secretKinds}
+	request := pollRequest{Who: s.who, Capacity: max(t.Slots, 1), Kinds: []string{}, Labels: t.Labels, SecretKinds: t.secretKinds}
 	if t.Fallback == nil {
 		request.Kinds = sortedKeys(t.Handlers)
 	} else {
@@ -299,6 +323,12 @@ func (s *session) describe(number int) pollRequest {
 	}
 	request.ContinuesAtMostOnce, request.FixedIdentity = true, t.Identity != t.generatedIdentity
 	request.ExcludesCommands = len(request.Kinds) == 0 && t.Handlers[commandKind] == nil
+	return request
+}
+
+func (s *session) describe(number int) pollRequest {
+	request := s.traits
+	request.Number = number
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	request.Running, request.Owed = append(sortedKeys(s.running), sortedKeys(s.returning)...), sortedKeys(s.owed)

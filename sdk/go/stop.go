@@ -190,7 +190,7 @@ func (e *Execution) shieldLeft() time.Duration {
 	e.interruption.noteStop.Do(func() { e.interruption.stoppedAt = time.Now() })
 	grace := e.grace
 	if e.isReturning() {
-		grace = min(grace, abandonDelay-storeGrace)
+		grace = min(grace, detachDelay-storeGrace)
 	}
 	return time.Duration(float64(grace)*onceShareOfGrace) - time.Since(e.interruption.stoppedAt)
 }

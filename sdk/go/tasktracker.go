@@ -46,8 +46,9 @@ type TaskTracker struct {
 	OnFailure func(ctx context.Context, failure Failure)
 	// Labels make the TaskTracker eligible for the jobs that require them.
 	Labels map[string]string
-	// DrainTimeout is how long running jobs may continue after the context of Run has ended. Their contexts then end, and they are
-	// returned to the cluster. 0 means no limit.
+	// DrainTimeout is how long running jobs may continue after the context of Run has ended. Their contexts then end, and those
+	// that stop are returned to the cluster. The others keep their lease after Run has returned, until they end or the process exits.
+	// 0 means no limit.
 	DrainTimeout time.Duration
 	// BlockedMax is how many jobs may keep running long after their timeout. Beyond that, Run drains and returns
 	// [ErrTooManyBlockedJobs], because only a restart ends their goroutines. 0 means no limit.
@@ -111,7 +112,11 @@ func NewTaskTracker(client *Client, nodeGroup string) *TaskTracker {
 // The contexts of jobs have the values of ctx, but do not end with it.
 func (t *TaskTracker) Run(ctx context.Context) error {
 	s := newSession(ctx, t)
-	defer s.close()
+	defer func() {
+		if !isClosed(s.detached) {
+			s.close()
+		}
+	}()
 	if !t.session.CompareAndSwap(nil, s) {
 		return errors.New("the TaskTracker is already running; create another one to run two")
 	}

@@ -5,13 +5,15 @@ package raftsman
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 )
 
 const (
 	watchInterval = 100 * time.Millisecond
-	// After the drain deadline, jobs have abandonDelay to stop, and the session has leaveTimeout to notify the cluster.
-	abandonDelay, leaveTimeout = 2 * time.Second, 4 * time.Second
+	// After the drain deadline, jobs have detachDelay to stop, and the session has leaveTimeout to notify the cluster.
+	detachDelay, leaveTimeout = 2 * time.Second, 4 * time.Second
 	// The cluster ends a run three grace periods after its timeout and sends other work, so the slot is freed before that.
 	gracesUntilFree = 2
 	// A new leader does not watch earlier timeouts, so the TaskTracker also fails the run. Normally it has ended by then.
@@ -21,14 +23,11 @@ const (
 func (s *session) watch() {
 	for sleep(s.ctx, watchInterval) {
 		now := time.Now()
-		unstoppable, overdue, limits := s.stopExpiredJobs(now)
-		for _, job := range unstoppable {
-			s.abandon(job, verdict{returnReason: returnInterrupted}, "job did not stop at shutdown and is returned to the cluster")
-		}
+		overdue, limits := s.stopExpiredJobs(now)
 		for _, job := range overdue {
 			// A retry would run concurrently with the blocked goroutine.
 			err := Failed("did not stop after its run timeout")
-			if s.abandon(job, verdict{result: job.result(nil, err, limits)}, "job did not stop after its run timeout and is abandoned") {
+			if s.abandon(job, job.result(nil, err, limits)) {
 				execution := job.Execution
 				s.background.Go(func() { s.tracker.callFailureHook(execution, ActionFailed, err) })
 			}
@@ -36,15 +35,18 @@ func (s *session) watch() {
 		if err := s.checkBlocked(); err != nil {
 			s.drain(s.tracker.DrainTimeout, err)
 		}
+		if unfinished := s.jobsToDetachFor(now); len(unfinished) > 0 {
+			s.detach(unfinished)
+		}
 		if s.mustLeave(now) {
 			s.close()
 		}
 	}
 }
 
-// stopExpiredJobs ends the contexts that the lease or the drain no longer covers. It returns the jobs that have ignored the drain or
-// their timeout for too long.
-func (s *session) stopExpiredJobs(now time.Time) (unstoppable, overdue []*runningJob, current limits) {
+// stopExpiredJobs ends the contexts that the lease or the drain no longer covers. It returns the jobs that have ignored their
+// timeout for too long.
+func (s *session) stopExpiredJobs(now time.Time) (overdue []*runningJob, current limits) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	for _, job := range s.running {
@@ -53,21 +55,42 @@ func (s *session) stopExpiredJobs(now time.Time) (unstoppable, overdue []*runnin
 		} else if hasPassed(s.drainUntil, 0, now) {
 			job.cancel(ErrShutdown)
 		}
-		if hasPassed(s.drainUntil, abandonDelay, now) {
-			unstoppable = append(unstoppable, job)
-		} else if s.isOverdue(job, gracesUntilFailed, now) {
+		if s.isOverdue(job, gracesUntilFailed, now) {
 			overdue = append(overdue, job)
 		}
 	}
-	return unstoppable, overdue, s.limits
+	return overdue, s.limits
+}
+
+// jobsToDetachFor returns the jobs that have ignored the drain, once Run has nothing else to wait for.
+func (s *session) jobsToDetachFor(now time.Time) []*runningJob {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	delay := detachDelay
+	if len(s.owed)+len(s.returning) > 0 {
+		delay = leaveTimeout
+	}
+	if isClosed(s.detached) || !hasPassed(s.drainUntil, delay, now) {
+		return nil
+	}
+	return slices.Collect(maps.Values(s.running))
+}
+
+// detach lets Run return. A running function may still commit its work, so no other worker must get its run while this process lives.
+func (s *session) detach(unfinished []*runningJob) {
+	for _, job := range unfinished {
+		job.appLogger().Warn("job did not stop at shutdown; the TaskTracker keeps it until it ends or the process exits")
+	}
+	s.endForeground()
+	close(s.detached)
 }
 
 // abandon reports false if the job had already ended.
-func (s *session) abandon(job *runningJob, end verdict, message string) bool {
-	if !s.settle(job, end) {
+func (s *session) abandon(job *runningJob, result executionResult) bool {
+	if !s.settle(job, verdict{result: result}) {
 		return false
 	}
-	job.appLogger().Error(message)
+	job.appLogger().Error("job did not stop after its run timeout and is abandoned")
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	s.blocked++
@@ -93,7 +116,7 @@ func (s *session) mustLeave(now time.Time) bool {
 	} else if s.idleSince.IsZero() {
 		s.idleSince = now
 	}
-	return hasPassed(s.idleSince, leaveTimeout, now) || hasPassed(s.drainUntil, leaveTimeout, now)
+	return hasPassed(s.idleSince, leaveTimeout, now) || !isClosed(s.detached) && hasPassed(s.drainUntil, leaveTimeout, now)
 }
 
 // postponeLeaving records the progress of a poll response, whose jobs a drain has to return.

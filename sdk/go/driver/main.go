@@ -68,6 +68,7 @@ type command struct {
 	AllowRepeat                           bool     `json:"allow_repeat"`
 	AtMostOnce                            bool     `json:"at_most_once"`
 	SecretPayload                         bool     `json:"secret_payload"`
+	OutlivesWorker                        bool     `json:"outlives_worker"`
 	FailureHandlers                       []string `json:"failure_handlers"`
 	EnforceAtMostOnce                     *bool    `json:"enforce_at_most_once"`
 }
@@ -169,7 +170,7 @@ func (d *driver) startTrackers(line command) {
 				d.emit(object{"event": "ready"})
 			}
 		}
-		go d.runTracker(tracker)
+		go d.runTracker(tracker, line)
 	}
 }
 
@@ -213,10 +214,15 @@ func (d *driver) newTracker(line command) *raftsman.TaskTracker {
 	return tracker
 }
 
-func (d *driver) runTracker(tracker *raftsman.TaskTracker) {
+func (d *driver) runTracker(tracker *raftsman.TaskTracker, line command) {
 	left := object{"event": "left"}
 	if err := tracker.Run(d.ctx); err != nil {
 		left["error"] = describe(err)
+	}
+	if line.OutlivesWorker {
+		d.client.Close()
+		d.emit(left)
+		return
 	}
 	d.emit(left)
 	d.trackers.Add(-1)
