@@ -46,7 +46,7 @@ from raftsman import (  # noqa: E402
 )
 
 stdout_lock = threading.Lock()
-has_drained = threading.Event()
+has_drained, outlives_worker = threading.Event(), threading.Event()
 #: Command queues for running job functions and feedback handlers, by execution id or run id.
 inboxes: dict[str, queue.SimpleQueue[dict[str, Any]]] = {}
 trackers: queue.SimpleQueue[list[TaskTracker] | None] = queue.SimpleQueue()
@@ -353,6 +353,8 @@ def read_commands() -> None:
         elif line["do"] == "listen":
             listeners.append(JobClient(**client_options).listen(line["group"], handle_feedback))
         elif line["do"] == "tasktracker":
+            if line.get("outlives_worker"):
+                outlives_worker.set()
             tracker = create_tracker(line)
             others = [create_tracker({"slots": line.get("slots", 4), **line["also"]})] if "also" in line else []
             trackers.put([tracker, *others])
@@ -374,7 +376,7 @@ def main() -> None:
     threading.Thread(target=read_commands, daemon=True).start()
     while group := trackers.get():
         run_tracker(*group)
-        if has_drained.is_set():
+        if has_drained.is_set() and not outlives_worker.is_set():
             return
 
 

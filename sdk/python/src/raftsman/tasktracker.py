@@ -41,7 +41,7 @@ class TaskTracker(Worker):
     The TaskTracker runs up to `concurrency` jobs at a time (default: 4): synchronous functions in threads, and async functions
     on one event loop. `identity` is its stable name. With a `results_dir`, the identity and any unacknowledged results survive a
     restart. During a shutdown, jobs that are still running after `drain_timeout` seconds (default: 25) are interrupted and run
-    elsewhere. With `labels`, it also runs the jobs that require them.
+    elsewhere once they have stopped. With `labels`, it also runs the jobs that require them.
 
     Use `pool="processes"` for CPU-bound jobs: threads share one core, and a job that holds the GIL stops the heartbeat. Each
     job then runs in one of `concurrency` child processes, which import the TaskTracker again. A child is replaced after

@@ -84,6 +84,8 @@ class _RunningContext(JobContext):
 class Execution:
     """One execution, from its start until its result is handed to the session."""
 
+    #: Whether the job can continue after its worker has stopped, so that the session must keep its lease.
+    outlasts_drain = True
     #: Is called before the failure hooks start.
     on_hooks_started: Callable[[], object] | None = None
     #: The context variables inside the middleware. Middleware can still change the outcome, so a failure is reported later.
@@ -309,6 +311,11 @@ class Execution:
     def is_in_thread(self) -> bool:
         """Whether a synchronous function is still running."""
         return self._thread is not None
+
+    @property
+    def is_on_loop(self) -> bool:
+        """Whether a coroutine of the job is still running."""
+        return self._task is not None
 
     @property
     def was_interrupted(self) -> bool:

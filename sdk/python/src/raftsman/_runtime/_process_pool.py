@@ -274,6 +274,9 @@ class ProcessPool:
 class ProcessExecution(Execution):
     """An execution whose function runs in a child. `run` relays the child's messages in a thread of the parent."""
 
+    #: The child is killed instead.
+    outlasts_drain = False
+
     def __init__(self, pool: ProcessPool, on_broken_pool: Callable[[Exception], None], *arguments: Any) -> None:
         super().__init__(*arguments)
         self._pool, self._on_broken_pool = pool, on_broken_pool

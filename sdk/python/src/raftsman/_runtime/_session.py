@@ -141,6 +141,11 @@ class Session:
         self._result_max, self._error_max, self._lines_max = RESULT_BYTES_MAX, ERROR_BYTES_MAX, 64 << 10
         #: Set after the first successful poll.
         self.connected = threading.Event()
+        #: `released` is set when the worker need not wait any longer: the session has stopped, or is detached.
+        self.released, self.stopped = threading.Event(), threading.Event()
+        #: Whether the drain is over, and the session continues in the background for the jobs that have not ended.
+        self.is_detached = False
+        self._is_process_exiting = False
         for stored in (fail_store.load() if fail_store else {}).values():
             self._reporter.queue_result({**stored["result"], "resent": True}, stored["lines"])
 
@@ -153,16 +158,36 @@ class Session:
             threading.Thread(target=self._run_essential, args=(loop,), name=f"raftsman-{name}", daemon=True)
             for name, loop in loops
         ]
-        for thread in threads:
-            thread.start()
-        try:
-            with self._shared_polls.membership():
-                self._run_essential(self._poll_until_closed)
-        finally:
-            self._close()
-            self._stop_remaining()
+
+        def start_and_poll() -> None:
             for thread in threads:
+                thread.start()
+            with self._shared_polls.membership():
+                self._poll_until_closed()
+
+        try:
+            self._run_essential(start_and_poll)
+            self.abort()
+            for thread in filter(threading.Thread.is_alive, threads):
                 thread.join(_SHORT_GRACE)
+        finally:
+            self.stopped.set()
+            self.released.set()
+
+    def abort(self) -> None:
+        """Ends the session without notifying the cluster, and stops its jobs."""
+        self._close()
+        self._stop_remaining()
+
+    def hand_back(self) -> None:
+        """Makes a detached session return its jobs and leave, because the process is about to exit."""
+        self._is_process_exiting = True
+        self._wakeups.put(None)
+
+    @property
+    def identity(self) -> dict[str, Any]:
+        """The fields that identify the session in its requests."""
+        return self._identity_fields
 
     @property
     def is_draining(self) -> bool:
@@ -215,6 +240,8 @@ class Session:
         except Exception as error:
             if not isinstance(error, RaftsmanError):
                 logger.exception("thread %s has failed", threading.current_thread().name)
+            elif self.is_detached:
+                logger.error("cannot keep the unfinished jobs, so they will run again: %s", error)
             self.failure = self.failure or error
             self.drain()
         finally:
@@ -538,7 +565,7 @@ class Session:
                     ' if a CPU-bound job held the GIL, use pool="processes", or the prefork pool in Celery',
                     now - previous,
                 )
-            if self._loop.has_ended:
+            if self._loop.has_ended and not self.is_detached:
                 raise RaftsmanError("the event loop for async jobs has ended; stop the TaskTracker before closing its loop")
             with self._changed:
                 running = list(self._running.values())
@@ -560,7 +587,8 @@ class Session:
             self._continue_waiting()
             self._replace_blocked(running, now)
             if now >= self._drain_until + 2 * _SHORT_GRACE:
-                self._abandon(running)
+                self._abandon([execution for execution in running if not self._can_finish(execution)])
+                self._detach_if_due(now)
             if now >= self._shutdown_deadline(now):
                 logger.error(
                     "shutting down without notifying the cluster; no JobTracker responded in time, so results may be unreported"
@@ -614,7 +642,25 @@ class Session:
     def _shutdown_deadline(self, now: float) -> float:
         """Returns when to shut down even if the cluster does not respond. This is soon if only the final poll is left to send."""
         self._idle_since = min(self._idle_since, now) if self._is_drained() else float("inf")
-        return min(max(self._idle_since, self._downloaded_at), self._drain_until) + 4 * _SHORT_GRACE
+        drain_until = float("inf") if self.is_detached else self._drain_until
+        return min(max(self._idle_since, self._downloaded_at), drain_until) + 4 * _SHORT_GRACE
+
+    def _can_finish(self, execution: Execution) -> bool:
+        """Whether a job that has ignored the drain timeout may still complete its work."""
+        is_frozen = execution.is_on_loop and self._loop.has_ended
+        return execution.outlasts_drain and not is_frozen and not self._is_process_exiting
+
+    def _detach_if_due(self, now: float) -> None:
+        """Releases the worker once it has nothing to wait for but the jobs that have ignored the drain timeout."""
+        with self._changed:
+            unfinished = [execution for execution in self._running.values() if not execution.has_ended]
+            is_reporting = bool(self._reporter.unacknowledged or self._reporter.returning)
+        if self.is_detached or not unfinished or (is_reporting and now < self._drain_until + 4 * _SHORT_GRACE):
+            return
+        for execution in unfinished:
+            logger.warning("%s did not stop; the worker keeps it until it ends or the process exits", execution.job)
+        self.is_detached = True
+        self.released.set()
 
     def _stop_remaining(self) -> None:
         """Stops all executions at the end of the session, because other TaskTrackers will run them again."""
@@ -630,7 +676,7 @@ class Session:
             execution.wait_for_hooks()
 
     def _abandon(self, running: list[Execution]) -> None:
-        """Returns executions that did not stop to the cluster. Their threads end when the process exits."""
+        """Returns executions to the cluster that did not stop, and that cannot finish."""
         with self._changed:
             stubborn = [execution for execution in running if not execution.has_ended and not execution.is_abandoned]
             for execution in stubborn:
@@ -639,7 +685,7 @@ class Session:
                 del self._running[execution.id]
                 self._return_execution(execution.id, "INTERRUPTED")
         for execution in stubborn:
-            logger.error("%s did not stop; returning it to the cluster and abandoning its thread", execution.job)
+            logger.error("%s did not stop; returning it to the cluster", execution.job)
 
 
 def _kill_until_ended(executions: list[Execution]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import functools
 import logging
 import os
@@ -22,7 +23,7 @@ from .._api._transport import Transport
 from .._support import _guesses
 from .._support._signals import is_handled_by_application, on_shutdown_signal
 from ..errors import NotApplied
-from . import _unserved
+from . import _detached, _unserved
 from ._event_loop import JobLoop
 from ._fail_store import FailStore, move_results
 from ._failure_hooks import FailureHook, check_failure_hook
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
 
 # pdoc cannot resolve a type parameter in a module with postponed annotations.
 H = TypeVar("H", bound=FailureHook)
+type _Stack = contextlib.ExitStack[bool | None]
 logger = logging.getLogger("raftsman")
 
 
@@ -51,6 +53,8 @@ DEFAULT_LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 _GROUPS_MAX = 100
 #: After how many seconds the log names the start hook or import that a starting worker waits for.
 _SLOW_START = 10.0
+#: How often, in seconds, the main thread wakes up. It must do so to handle a signal that another thread has received.
+_SIGNAL_CHECK = 1.0
 #: The settings that trackers with shared slots have in common, with the defaults of a TaskTracker.
 _POOL_SETTINGS: dict[str, Any] = {
     "concurrency": 4,
@@ -225,7 +229,10 @@ class Worker:
             raise self._error
 
     def stop(self, drain_timeout: float | None = None) -> None:
-        """Waits for running jobs to finish, and then disconnects from the cluster."""
+        """Waits for running jobs to finish, and then disconnects from the cluster.
+
+        A job that cannot be stopped at the drain timeout keeps its lease until it ends or the process exits.
+        """
         (self._owner or self)._drain(drain_timeout)
         if self._thread:
             self._thread.join()
@@ -321,18 +328,23 @@ class Worker:
     def _open(self, loop: asyncio.AbstractEventLoop | None) -> Iterator[list[Resources]]:
         """Creates the sessions, and releases their resources afterwards. It yields the resources of each tracker."""
         stop_if_loading_program()
+        sessions: list[Session] = []
+        lasting = contextlib.ExitStack()  # It has what a detached session still needs.
         try:
             with contextlib.ExitStack() as stack:
+                stack.callback(_detached.close_after, sessions, lasting)
                 for tracker in self.trackers:
                     tracker._resolve_functions()
                     tracker._owner = None if tracker is self else self
                     tracker._ready.clear()
-                stack.enter_context(capture_job_logs())
+                lasting.enter_context(capture_job_logs())
                 if any(tracker._capture_print and self._setting(tracker, "pool") != "processes" for tracker in self.trackers):
                     stack.enter_context(capture_print())
-                resources = self._open_resources(stack, loop)
-                self._add_sessions(stack, resources)
-                self._sessions = resources[0].sessions
+                common = Resources(self._open_threads(lasting), JobLoop(loop), None, None, sessions, {})
+                lasting.callback(common.loop.close)
+                resources = self._open_pools(stack, common)
+                self._add_sessions(stack, lasting, resources)
+                self._sessions = sessions
                 for timeout in self._drain_requests:
                     self._sessions[0].drain(timeout)
                 ended = threading.Event()
@@ -347,14 +359,11 @@ class Worker:
         finally:
             self._sessions = []
 
-    def _open_resources(
-        self, stack: contextlib.ExitStack[bool | None], loop: asyncio.AbstractEventLoop | None
-    ) -> list[Resources]:
-        has_several = len(self.trackers) > 1
-        threads = WorkerPool(f"raftsman-{'job' if has_several else self.trackers[0].node_group}")
-        common = Resources(threads, JobLoop(loop), None, None, [], {})
-        stack.callback(common.threads.close)
-        stack.callback(common.loop.close)
+    def _open_threads(self, stack: _Stack) -> WorkerPool:
+        name = "job" if len(self.trackers) > 1 else self.trackers[0].node_group
+        return stack.enter_context(contextlib.closing(WorkerPool(f"raftsman-{name}")))
+
+    def _open_pools(self, stack: _Stack, common: Resources) -> list[Resources]:
         resources: dict[TaskTracker, Resources] = {}
         for trackers in self._pool_members():
             if processes := self._process_pool(trackers):
@@ -363,14 +372,16 @@ class Worker:
             resources.update(dict.fromkeys(trackers, common._replace(processes=processes, slots=slots)))
         return [resources[tracker] for tracker in self.trackers]
 
-    def _add_sessions(self, stack: contextlib.ExitStack[bool | None], all_resources: Sequence[Resources]) -> None:
+    def _add_sessions(self, stack: _Stack, lasting: _Stack, all_resources: Sequence[Resources]) -> None:
         transports: dict[Access, Transport] = {}
         generated = generate_identity(socket.gethostname())
         for tracker, resources, fail_store in zip(self.trackers, all_resources, self._open_fail_stores(stack), strict=False):
             concurrency, blocked_max = self._setting(tracker, "concurrency"), self._setting(tracker, "_blocked_max")
             access = tracker._access or Access()
             if access not in transports:
-                transports[access] = stack.enter_context(contextlib.closing(Transport(access)))
+                transports[access] = lasting.enter_context(contextlib.closing(Transport(access)))
+            if tracker.identity == tracker._generated_identity and _detached.holds_identity(tracker._generated_identity):
+                tracker.identity = None
             tracker.identity = self.identity or tracker.identity or (fail_store.identity(generated) if fail_store else generated)
             if tracker.identity == generated and not fail_store:
                 tracker._generated_identity = generated
@@ -392,7 +403,7 @@ class Worker:
                 self._registrations.append(ScheduleRegistration(tracker, transports[access], session))
                 stack.callback(self._registrations[-1].stop)
 
-    def _open_fail_stores(self, stack: contextlib.ExitStack[bool | None]) -> list[FailStore | None]:
+    def _open_fail_stores(self, stack: _Stack) -> list[FailStore | None]:
         """A stored result does not name its node group, so groups that share a directory each get a subdirectory.
 
         An earlier process may have served other groups, and so have used the other layout.
@@ -429,25 +440,28 @@ class Worker:
         return ProcessPool(setup, concurrency or 1, jobs_max, memory_bytes_max)
 
     def _serve(self, resources: Sequence[Resources]) -> None:
-        """Runs the sessions until all have ended, and raises the error that ended one."""
-        first, *others = resources[0].sessions
-        threads = [threading.Thread(target=session.run, name="raftsman-session", daemon=True) for session in others]
+        """Runs the sessions until all have ended or are detached, and raises the error that ended one."""
+        sessions = resources[0].sessions
         with contextlib.ExitStack() as stack:
             if not self._prepare_for_jobs(stack, resources):
                 return
             try:
-                for thread in threads:
-                    thread.start()
-                first.run()
-                for thread in threads:
-                    thread.join()
-            finally:
-                first.drain(0)  # A second SIGINT interrupts only this thread.
-        for session in (first, *others):
+                for session in sessions:
+                    context = contextvars.copy_context()  # Async jobs inherit it.
+                    threading.Thread(target=session.run, name="raftsman-session", daemon=True, context=context).start()
+                for session in sessions:
+                    while not session.released.wait(_SIGNAL_CHECK):
+                        pass
+            except BaseException:  # A second SIGINT interrupts only this thread.
+                for session in sessions:
+                    if not session.is_detached:
+                        session.abort()
+                raise
+        for session in sessions:
             if session.failure:
                 raise session.failure
 
-    def _prepare_for_jobs(self, stack: contextlib.ExitStack[bool | None], resources: Sequence[Resources]) -> bool:
+    def _prepare_for_jobs(self, stack: _Stack, resources: Sequence[Resources]) -> bool:
         """Starts the children and runs the start hooks. Returns false if the worker was stopped before they had finished."""
         common, warn_at = resources[0], time.monotonic() + _SLOW_START
         first, pools = common.sessions[0], list(dict.fromkeys(item.processes for item in resources if item.processes))

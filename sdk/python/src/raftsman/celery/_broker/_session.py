@@ -30,6 +30,9 @@ _ANY_KIND: dict[str | None, JobFunction] = {None: JobFunction(lambda: None, None
 class Delivery(Execution):
     """The execution of one message. Any thread may end it, and only the first ending counts."""
 
+    #: Celery waits for its tasks before it closes the connection, which is the only drain with a timeout.
+    outlasts_drain = False
+
     def __init__(self, session: QueueSession, push: dict[str, Any], *arguments: Any) -> None:
         super().__init__(push, *arguments)
         self.session, self.push = session, push
@@ -179,7 +182,7 @@ class QueueSession(Session):
             drain_timeout=float("inf"),
             has_fixed_identity=False,
         )
-        self.lock, self.identity, self.reporter = self._changed, self._identity_fields, self._reporter
+        self.lock, self.reporter = self._changed, self._reporter
 
     def run(self) -> None:
         """Polls until the session has drained or failed."""
