@@ -18,6 +18,7 @@ import java.util.Map;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Collectors;
 
 /**
@@ -35,6 +36,7 @@ final class Driver {
     /** The second TaskTracker of the process, or null. */
     private volatile TaskTracker also;
 
+    private volatile boolean outlivesWorker;
     private boolean hasLeft;
 
     private Driver() throws Exception {
@@ -68,6 +70,9 @@ final class Driver {
                 second.close();
             }
             emitLeft();
+        }
+        while (outlivesWorker) {
+            LockSupport.park();
         }
         Runtime.getRuntime().halt(0);
     }
@@ -499,6 +504,7 @@ final class Driver {
     }
 
     private void startTaskTracker(Map<String, Object> line) {
+        outlivesWorker = Boolean.TRUE.equals(line.get("outlives_worker"));
         TaskTracker started;
         // The first poll can provoke SIGTERM before start returns.
         synchronized (this) {

@@ -206,6 +206,19 @@ final class ExecutionTable {
         return isEmpty();
     }
 
+    synchronized void awaitEmptyOrClosed() throws InterruptedException {
+        while (!isClosed && !isEmpty()) {
+            wait();
+        }
+    }
+
+    /** Waits until the cluster has acknowledged every finished execution, or the deadline passes. */
+    synchronized void awaitAcknowledged(long deadline) throws InterruptedException {
+        while (!isClosed && !completions.isEmpty() && !MonotonicClock.hasPassed(deadline)) {
+            wait(MonotonicClock.remaining(deadline).toMillis() + 1);
+        }
+    }
+
     /** Signals that a running execution has new log lines or progress. */
     void signalUpdate() {
         synchronized (this) {

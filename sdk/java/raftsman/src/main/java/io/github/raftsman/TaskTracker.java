@@ -190,8 +190,9 @@ public final class TaskTracker implements AutoCloseable {
 
     /**
      * Shuts down gracefully: accepts no new jobs, waits for the running ones, reports their results and leaves the
-     * cluster. Jobs that are still running after the drain timeout are interrupted and run elsewhere. A concurrent call
-     * waits for the same shutdown.
+     * cluster. Jobs that are still running after the drain timeout are interrupted, and run elsewhere if they stop.
+     * The others keep their lease after this method has returned, until they end or the process exits. A concurrent
+     * call waits for the same shutdown.
      */
     @Override
     public void close() {

@@ -8,6 +8,8 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
@@ -15,13 +17,16 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Supplier;
 
 /**
  * One session of a {@link TaskTracker}, from start to shutdown. One thread polls, one reports results and log lines,
  * one watches deadlines, and each execution has its own thread.
  *
- * <p>Polling continues during a drain, because the polls are also the heartbeat.
+ * <p>Polling continues during a drain, because the polls are also the heartbeat. If a job ignores the drain timeout,
+ * the session is detached: {@link #close} returns, and the threads continue until the job has ended. It may still
+ * commit its work, so no other worker must get its run while this process lives.
  */
 final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     private static final Log LOG = Log.of(TaskTracker.class);
@@ -37,6 +42,9 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     private static final int GRACES_UNTIL_FAILED = 4;
     /** The cluster ends a run as DEAD this many grace periods after its timeout. */
     private static final int GRACES_UNTIL_DEAD = 3;
+
+    /** The sessions that have a shutdown hook. */
+    private static final Set<TaskTrackerSession> HOOKED = ConcurrentHashMap.newKeySet();
 
     /** The threads that call the failure hooks of blocked jobs. */
     private final Queue<Thread> blockedReports = new ConcurrentLinkedQueue<>();
@@ -59,11 +67,16 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     private final Reporter reporter;
     private final ExecutorService threads;
     private final CountDownLatch stopped = new CountDownLatch(1);
+    /** Opens when the session has stopped or is detached, which is the same to the application. */
+    private final CountDownLatch released = new CountDownLatch(1);
+
     private final CountDownLatch firstResponse = new CountDownLatch(1);
-    private final Thread shutdownHook = new Thread(this::close, "raftsman-shutdown");
+    private final Thread shutdownHook = new Thread(this::closeBeforeExit, "raftsman-shutdown");
 
     /** Abandoned executions whose threads are still running. Only the watchdog thread uses this list. */
     private final List<Execution> blocked = new ArrayList<>();
+
+    private final AtomicBoolean isDetached = new AtomicBoolean();
 
     private volatile int concurrency;
     private volatile boolean isDraining;
@@ -126,11 +139,12 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         isStarted = true;
         if (config.stopsWithProcess) {
             Runtime.getRuntime().addShutdownHook(shutdownHook);
+            HOOKED.add(this);
         }
         List<Schedule> schedules = config.registry.schedules(config.nodeGroup);
         if (!ServedGroups.warnings(this, schedules).isEmpty()) {
             Threads.start(threadName("groups"), essential(() -> {
-                stopped.await(ServedGroups.STARTUP_PERIOD.toMillis(), TimeUnit.MILLISECONDS);
+                released.await(ServedGroups.STARTUP_PERIOD.toMillis(), TimeUnit.MILLISECONDS);
                 ServedGroups.warn(this, schedules);
             }));
         }
@@ -204,27 +218,33 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             execution.cancel("the TaskTracker has stopped", true, INTERRUPT_GRACE);
             execution.interruptNow();
         }
-        if (registrar != null) {
-            registrar.close();
-        }
         executions.close();
         threads.shutdown();
         api.close();
-        if (store != null) {
-            store.close();
-        }
-        firstResponse.countDown();
+        release();
         stopped.countDown();
-        if (leaderWatch != null) {
-            leaderWatch.close();
-        }
-        if (config.stopsWithProcess) {
+        if (HOOKED.remove(this)) {
             try {
                 Runtime.getRuntime().removeShutdownHook(shutdownHook);
             } catch (IllegalStateException e) {
                 // The JVM is already shutting down, and the hook is waiting for this method.
                 return;
             }
+        }
+    }
+
+    /** Ends what a detached session does not need. It can still store results, although another one may lock their directory. */
+    private void release() {
+        if (registrar != null) {
+            registrar.close();
+        }
+        if (store != null) {
+            store.close();
+        }
+        firstResponse.countDown();
+        released.countDown();
+        if (leaderWatch != null) {
+            leaderWatch.close();
         }
     }
 
@@ -311,28 +331,73 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         drain(config.drainTimeout);
         try {
             poller.endWait();
-            if (!executions.awaitEmpty(drainDeadline + INTERRUPT_GRACE.toNanos())) {
-                returnUnfinished();
+            long graceDeadline = drainDeadline + INTERRUPT_GRACE.toNanos();
+            boolean isOverdue = !isDetached.get() && !executions.awaitEmpty(graceDeadline);
+            if (isOverdue) {
+                completeWithoutHooks();
             }
-            if (!poller.hasResponse()
-                    && !poller.awaitPendingPoll(LEAVE_TIMEOUT)
-                    && !shouldAwaitDownload()
-                    && stopped.getCount() > 0) {
-                Threads.start(threadName("leave"), poller::leaveUnconfirmedSession)
-                        .join(LEAVE_TIMEOUT.toMillis());
-            }
-            if (!awaitLeft()) {
-                LOG.warn(
-                        "TaskTracker " + identity
-                                + " is stopping without notifying the cluster, which is not responding",
-                        null);
-                api.close();
-                stopped.await();
+            if (isDetached.get() || (isOverdue && executions.runningCount() > 0)) {
+                executions.awaitAcknowledged(graceDeadline + LEAVE_TIMEOUT.toNanos());
+                detach();
+            } else {
+                leave();
             }
             awaitBlockedReports();
         } catch (InterruptedException e) {
-            api.close();
+            if (isDetached.get() || executions.runningCount() > 0) {
+                drain(Duration.ZERO);
+                detach();
+            } else {
+                api.close();
+            }
             Thread.currentThread().interrupt();
+        }
+    }
+
+    /** The JVM ends with its hooks, so the jobs that are left can go back once no TaskTracker delays the exit. */
+    private void closeBeforeExit() {
+        close();
+        try {
+            for (TaskTrackerSession other : HOOKED) {
+                other.released.await();
+            }
+            if (stopped.getCount() > 0) {
+                returnUnfinished();
+                leave();
+            }
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    private void detach() {
+        if (!isDetached.getAndSet(true) && stopped.getCount() > 0) {
+            for (Execution execution : executions.running()) {
+                LOG.warn(
+                        execution + " did not stop; the TaskTracker keeps it until it ends or the process exits", null);
+            }
+            Threads.start(threadName("detached"), essential(() -> {
+                executions.awaitEmptyOrClosed();
+                leave();
+            }));
+        }
+        release();
+    }
+
+    /** Waits briefly for the poll loop to leave the cluster, and ends the session in any case. */
+    private void leave() throws InterruptedException {
+        if (!poller.hasResponse()
+                && !poller.awaitPendingPoll(LEAVE_TIMEOUT)
+                && !shouldAwaitDownload()
+                && stopped.getCount() > 0) {
+            Threads.start(threadName("leave"), poller::leaveUnconfirmedSession).join(LEAVE_TIMEOUT.toMillis());
+        }
+        if (!awaitLeft()) {
+            LOG.warn(
+                    "TaskTracker " + identity + " is stopping without notifying the cluster, which is not responding",
+                    null);
+            api.close();
+            stopped.await();
         }
     }
 
@@ -359,12 +424,21 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
         return poller.isDownloading() && !MonotonicClock.hasPassed(drainDeadline);
     }
 
-    /** Hands executions that did not stop back to the cluster, so that they run elsewhere immediately. */
-    private void returnUnfinished() throws InterruptedException {
+    /** Reports the failures whose hooks are still running. */
+    private void completeWithoutHooks() throws InterruptedException {
         for (Execution execution : executions.running()) {
             FailureReport report = execution.failureReport();
             if (report != null) {
                 complete(report.takeCompletion());
+            }
+        }
+    }
+
+    /** Hands executions that did not stop back to the cluster, so that they run elsewhere immediately. */
+    private void returnUnfinished() throws InterruptedException {
+        completeWithoutHooks();
+        for (Execution execution : executions.running()) {
+            if (execution.failureReport() != null) {
                 continue;
             }
             LOG.warn(execution + " did not stop in time; returning it to the cluster", null);
@@ -409,7 +483,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     }
 
     void join() throws InterruptedException {
-        stopped.await();
+        released.await();
     }
 
     boolean awaitSession(Duration timeout) throws InterruptedException {
@@ -417,7 +491,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     }
 
     boolean isConnected() {
-        return poller.hasResponse() && !poller.isCutOff() && failure == null && stopped.getCount() > 0;
+        return poller.hasResponse() && !poller.isCutOff() && failure == null && released.getCount() > 0;
     }
 
     WorkerHealth health() {
@@ -426,13 +500,13 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             return new WorkerHealth(true, whyNotReady());
         }
         // A failed probe would kill the jobs that the drain is waiting for.
-        boolean isLive = stopped.getCount() > 0 && !hasDeadThread;
+        boolean isLive = released.getCount() > 0 && !hasDeadThread;
         return new WorkerHealth(isLive, (isLive ? "draining after a failure: " : "failed: ") + cause.getMessage());
     }
 
     private String whyNotReady() {
         Duration limit = poller.stopWorkingAfter();
-        if (stopped.getCount() == 0) {
+        if (released.getCount() == 0) {
             return "stopped";
         }
         if (isDraining) {

@@ -24,6 +24,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.AfterEach;
@@ -376,7 +377,7 @@ class TaskTrackerTest {
     }
 
     @Test
-    void jobThatOutlastsTheDrainIsReturned() throws Exception {
+    void jobThatOutlastsTheDrainIsReturnedOnlyWhenItEnds() throws Exception {
         jobTracker.push("7", "k", "");
         CountDownLatch never = new CountDownLatch(1);
         run(job -> {
@@ -388,8 +389,51 @@ class TaskTrackerTest {
         });
         jobTracker.await(request -> isPoll(request) && request.lists("running", "7"));
         tracker.close();
-        assertTrue(jobTracker.await("return").lists("executions", "7"));
+        tracker.join();
+        // Spring closes its beans once more.
+        tracker.close();
+        assertTrue(jobTracker.requests.stream().allMatch(TaskTrackerTest::isPoll));
+        jobTracker.requests.clear();
+        assertTrue(jobTracker.await(PollOrder.after(jobTracker.await("poll"))).lists("running", "7"));
         never.countDown();
+        assertTrue(jobTracker.await("return").lists("executions", "7"));
+        jobTracker.await(request -> isPoll(request) && Boolean.TRUE.equals(request.body.get("leave")));
+    }
+
+    /** Closes its TaskTracker while a job is running, and returns from main. */
+    static final class ClosingProgram {
+        public static void main(String[] arguments) throws InterruptedException {
+            CountDownLatch hasStarted = new CountDownLatch(1);
+            TaskTracker closing = TaskTracker.builder("trade")
+                    .addresses(arguments[0])
+                    .drainTimeout(Duration.ZERO)
+                    .runner(job -> {
+                        hasStarted.countDown();
+                        new Semaphore(0).acquireUninterruptibly();
+                        return null;
+                    })
+                    .start();
+            hasStarted.await();
+            closing.close();
+        }
+    }
+
+    @Test
+    void unfinishedJobDoesNotKeepTheJvmAliveAndIsReturnedAtItsExit() throws Exception {
+        jobTracker.push("7", "k", "");
+        String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
+        String classPath = System.getProperty("surefire.test.class.path", System.getProperty("java.class.path"));
+        Process program = new ProcessBuilder(
+                        java, "-cp", classPath, ClosingProgram.class.getName(), jobTracker.address())
+                .redirectErrorStream(true)
+                .redirectOutput(ProcessBuilder.Redirect.DISCARD)
+                .start();
+        try {
+            assertEquals(0, program.waitFor());
+        } finally {
+            program.destroyForcibly();
+        }
+        assertEquals("INTERRUPTED", jobTracker.await("return").body.get("reason"));
     }
 
     @Test
