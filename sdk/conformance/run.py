@@ -28,7 +28,7 @@ from suite.origin_cases import origin_cases
 from suite.runner import STEP_TIMEOUT, Failure, run_case
 from suite.sample_cases import sample_cases
 from suite.stop_cases import stop_cases
-from suite.worker_cases import worker_cases
+from suite.worker_cases import UNKNOWN_FIELD_CASES, worker_cases
 
 # Generated cases mostly wait for stalls and backoff. Stories are short, so starting their drivers is a larger share of their time.
 GENERATED_AT_A_TIME, STORIES_AT_A_TIME = 10, 4
@@ -38,7 +38,7 @@ QUICK_CASES = {"client meets faults on submit", "worker meets faults on poll", "
                "checkpoint loop sees SIGTERM", "error origin names the application", "samples count each outcome",
                "last log lines travel with the result", "last log lines that fail in a result are sent separately",
                "last log lines that a proxy rejects do not hold back the result",
-               "checkpoint mark precedes an at-most-once function", *(case.name for case in stop_cases())}
+               "checkpoint mark precedes an at-most-once function", *UNKNOWN_FIELD_CASES, *(case.name for case in stop_cases())}
 DURATIONS = Durations()
 
 

@@ -14,7 +14,7 @@ PAGE = "<html><body><h1>Requête échouée</h1></body></html>\r\n".encode("latin
 
 @dataclass(frozen=True)
 class Fault:
-    """One way in which a call fails. The name of an `api error` is its reason."""
+    """One way in which a call fails. The name of an `api error` is its reason, unless it has an `unknown_field`."""
 
     name: str
     # A fault without a class is used only by stories.
@@ -28,6 +28,8 @@ class Fault:
     body: Any = None
     # The name of an HTTP/2 error code or a gRPC status code.
     code: str = ""
+    # For an `api error`: a field of the request that the JobTracker does not know.
+    unknown_field: str = ""
     only: str = ""
     # The cases that must wait for seconds after each fault use only the samples.
     sample: bool = False

@@ -94,6 +94,8 @@ class Injector:
             response = self.cluster.handle(node, call, request) if fault.forwards else {}
         except ApiError as error:
             response = error
+        if fault.unknown_field:
+            return ApiError(fault.status, "INVALID_ARGUMENT", "is unknown; remove it or check its spelling", [fault.unknown_field])
         if fault.effect == "api error":
             return ApiError(fault.status, fault.name, retry_after=injection.retry_after, not_applied=injection.not_applied and not fault.forwards)
         return response

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from typing import Protocol
 
 from .cluster import Cluster
+from .trackers import LEADER_LEVEL
 from .values import ApiError, Json
 
 HEARTBEAT_INTERVAL = "200ms"
@@ -54,6 +55,9 @@ class Session:
         self.drain_sent = False
         self.has_lease = threading.Event()
         self.draining = bool(self.hello.get("draining"))
+        # The capacity limits the pushes, so only the cases with an old leader need to know what the TaskTracker has pulled.
+        self.has_old_leader = self.cluster.trackers.limits.get("leader_level", 0) < LEADER_LEVEL
+        self.free_slots = 0
 
     def run(self) -> None:
         with self.cluster.changed:
@@ -78,7 +82,8 @@ class Session:
         names = ("continues_at_most_once", "excludes_commands", "fixed_identity", "secret_kinds", "failure_handler_kinds")
         traits = {name: self.hello.get(name) for name in names}
         return self.call("poll", {"capacity": self.hello["capacity"], "kinds": self.hello.get("kinds", []), "running": sorted(self.held),
-                                  "draining": self.draining, "process_number": self.hello.get("process_number"), **traits})
+                                  "draining": self.draining, "full": self.has_old_leader and not self.free_slots,
+                                  "process_number": self.hello.get("process_number"), **traits})
 
     def call(self, call: str, request: Json) -> Json:
         return self.stream.call(call, {**self.sender, **request})
@@ -111,6 +116,8 @@ class Session:
                 if logs := self.cluster.trackers.report({"logs": message["results"]})["logs"]:
                     self.stream.send({"biz_logs_ack": {"executions": logs}})
                 self.stream.send({"completed_ack": response})
+            elif name == "pull":
+                self.free_slots = message.get("free_slots", 0)
             elif name == "biz_logs":
                 self.stream.send({"biz_logs_ack": {"executions": self.call("report", {"logs": message["executions"]})["logs"]}})
             elif name == "progress":

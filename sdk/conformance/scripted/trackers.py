@@ -10,8 +10,11 @@ from .values import ApiError, Json
 # A real cluster waits for one second. No rule depends on that, and a shorter wait speeds up the suite.
 POLL_WAIT = 0.2
 FEATURE_LEVEL = 20
+# The highest feature level of the leader's release. A worker takes no jobs from a leader with a lower one.
+LEADER_LEVEL = 21
 LIMITS = {"result_bytes_max": 65536, "error_bytes_max": 8192, "biz_log_bytes_max": 65536, "terminate_grace": "10s",
-          "error_origin_bytes_max": 256, "samples_per_poll_max": 100, "result_lines_bytes_max": 1000, "progress_message_bytes_max": 256}
+          "error_origin_bytes_max": 256, "samples_per_poll_max": 100, "result_lines_bytes_max": 1000, "progress_message_bytes_max": 256,
+          "leader_level": LEADER_LEVEL}
 
 
 @dataclass
@@ -164,7 +167,7 @@ class Trackers:
     def to_dispatch(self, request: Json) -> list[Job]:
         held = self.executions_of(request["identity"])
         session = self.sessions[request["identity"]]
-        if request.get("draining") or session.drain:
+        if request.get("draining") or request.get("full") or session.drain:
             return [job for job in self.jobs.all.values() if job.is_ready() and job.spec.get("misrouted")]
         kinds, group = request.get("kinds", []), request.get("node_group")
         handlers = request.get("failure_handler_kinds") or []

@@ -4,6 +4,8 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
+from scripted.trackers import LEADER_LEVEL
+
 from .case import LONG_LEASE, Case, Part
 from .driver import Json
 from .steps import (
@@ -45,9 +47,15 @@ def health_cases() -> Iterator[Case]:
     parts.append(Part("token", outage("UNAUTHENTICATED", "token rejected")))
     parts.append(Part("result", [*start_job("t"), inject("403 page", "complete", times="always"), end_job(), EXPECT_FAULTS,
                                  health("result undeliverable"), CLEAR_FAULTS, succeeded(), health("connected")]))
+    parts.append(Part("old leader", [*elect(LEADER_LEVEL - 1), health("old leader"), *elect(LEADER_LEVEL), health("connected")]))
     yield Case("health during outages", parts, [start_worker(), READY, health("connected")], NEVER_LEAVES,
                stop_working_after=SHORT_LEASE, environment=TOKEN_FILE)
 
     rejected = [inject("INVALID_ARGUMENT", "poll", times="always"), start_worker(), {"expect": {"event": "left", "error": {}}}, health("failed")]
     yield Case("health after a fatal error", [Part("", rejected)])
     assert not untested, f"no case reaches these states of rules/health.json: {untested}"
+
+
+def elect(level: int) -> list[Json]:
+    """A gRPC worker learns the leader's level when it reconnects."""
+    return [{"cluster": {"limits": {"leader_level": level}}}, {"jobtrackers": {"disconnect": "all"}, "only": "grpc"}]

@@ -251,6 +251,7 @@ class Runner:
             raise Violation(f"the driver wrote {excerpt(found)}")
 
     def do_expect_logged(self, text: str, times: int = 1) -> None:
+        self.wait(self.driver.changed, lambda: read_log(self.driver.log).count(text) >= times)
         if (found := read_log(self.driver.log).count(text)) != times:
             raise Violation(f"the driver logged {text!r} {found} times")
 
@@ -470,7 +471,7 @@ class Runner:
                 case "holds_polls":
                     cluster.trackers.holds_polls = value
                 case "limits":
-                    cluster.trackers.limits.update(value)
+                    cluster.trackers.limits = {name: limit for name, limit in (cluster.trackers.limits | value).items() if limit is not None}
                 case "has_majority":
                     cluster.has_majority = value
                 case _:

@@ -9,7 +9,18 @@ from scripted.values import to_base64
 from .case import LONG_LEASE, Case, Part
 from .checkpoint_cases import STORED_VALUE, WRITE, once
 from .driver import Json
-from .steps import READY, delivered, end_job, send, start_job, start_worker, succeeded
+from .steps import (
+    CLEAR_FAULTS,
+    EXPECT_FAULTS,
+    READY,
+    delivered,
+    end_job,
+    inject,
+    send,
+    start_job,
+    start_worker,
+    succeeded,
+)
 
 SLOTS = 32
 STOPS = ("a drain", "a timeout", "a cancel", "a lost lease")
@@ -21,6 +32,10 @@ UNWATCHED = {"unwatched": "true"}
 FIRST_SAVE: Json = {"op": "save", "name": "first", "type": "integer", "value": "1", "catch": True}
 LATE_SAVE: Json = {"op": "save", "name": "late", "type": "integer", "value": "7"}
 PAUSED: Json = {"op": "key", "name": "paused"}
+LEFT: Json = {"expect": {"event": "left", "error": None}}
+LEAVES: Json = {"expect_request": {"call": "poll", "leave": True}}
+# A worker that shuts down gives up on the cluster about four seconds after its drain timeout.
+OUTLAST_SHUTDOWN: Json = {"pause": "5s"}
 
 
 @dataclass
@@ -81,6 +96,9 @@ def stop_cases() -> Iterator[Case]:
     yield Case("stops: lost lease spares an at-most-once job", [at_most_once(is_marked=False)], worker)
     yield Case("stops: lost lease spares a job with a checkpoint mark", [at_most_once(is_marked=True)], worker)
     yield returning_runs_case(worker)
+    outlived = [start_worker(slots=SLOTS, drain_timeout="100ms", outlives_worker=True), READY]
+    yield Case("stops: unfinished job keeps its lease past the drain timeout", [unfinished_jobs()], outlived)
+    yield Case("stops: unfinished job reports its result after an outage", [late_result()], outlived)
     yield traits_case("names its kinds and identity", start_worker(), fixed_identity=True, excludes_commands=False)
     yield traits_case("names no kinds or identity", send("tasktracker", node_group="g"), fixed_identity=False, excludes_commands=True)
 
@@ -103,14 +121,13 @@ def programs_case(stop: str) -> Case:
         steps += [event("asked_to_stop", program.name), run(program.name, *program.calls)] if program.is_unaware else []
     is_returned = stop in ("a drain", "a lost lease")
     for program in programs:
-        execution = f"${program.name}"
-        steps.append({"expect_request": {"call": "returned", "execution": execution, "reason": "INTERRUPTED"}} if is_returned
-                     else delivered("completed", execution=execution, action="EXECUTE_EXCEPTION"))
+        steps.append(interrupted(program.name) if is_returned
+                     else delivered("completed", execution=f"${program.name}", action="EXECUTE_EXCEPTION"))
     forbidden: list[Json] = [
         {"request": {"call": WRITE, "cursor": {"value_base64": STORED_VALUE}}}, {"request": {"call": WRITE, "name": "late"}},
         {"output": {"event": "called", "name": "late"}}, {"output": {"event": "effect", "name": "next"}},
         {"request": {"call": "completed", "action": "EXECUTE_SUCCESS"}}, {"request": {"call": "completed", "action": "EXECUTE_FAILED"}}]
-    setup = [SHORT_GRACE, start_worker(slots=SLOTS, drain_timeout="100ms"), READY]
+    setup = [SHORT_GRACE, start_worker(slots=SLOTS, drain_timeout="100ms", outlives_worker=True), READY]
     return Case(f"stops: checkpoint programs meet {stop}", [Part("", steps)], setup, [{**each, "times": 0} for each in forbidden])
 
 
@@ -170,6 +187,28 @@ def returning_runs_case(setup: list[Json]) -> Case:
             steps.append(succeeded(again))
     steps += [{"expect_no": {"event": "began", "execution": f"${each.name}_again"}} for each in RETURNS if each.outcome != "repeated"]
     return Case("stops: run does not start beside itself", [Part("", steps)], setup)
+
+
+def unfinished_jobs() -> Part:
+    told = ("told", "cancelled")
+    steps = [*start("busy", params=UNWATCHED), *(step for name in told for step in (*start(name), run(name, SEE_STOP))), *start("obedient")]
+    steps += [{"signal": "TERM"}, event("asked_to_stop", "obedient"), send("throw", execution="$obedient", error="stopped"),
+              interrupted("obedient"), LEFT, OUTLAST_SHUTDOWN, still_listed("busy", *told), cancel("cancelled"), still_listed("busy", *told)]
+    steps += [step for name in told for step in (end_job(f"${name}"), interrupted(name))]
+    return Part("", [*steps, still_listed("busy"), end_job("$busy"), succeeded("$busy"), LEAVES])
+
+
+def late_result() -> Part:
+    return Part("", [*start("busy", params=UNWATCHED), {"signal": "TERM"}, LEFT, inject("NO_LEADER", "complete", times="always"),
+                     end_job("$busy"), EXPECT_FAULTS, OUTLAST_SHUTDOWN, CLEAR_FAULTS, succeeded("$busy"), LEAVES])
+
+
+def still_listed(*names: str) -> Json:
+    return {"expect_request": {"call": "poll", "draining": True, "running": [f"${name}" for name in names]}, "new": 3}
+
+
+def interrupted(name: str) -> Json:
+    return {"expect_request": {"call": "returned", "execution": f"${name}", "reason": "INTERRUPTED"}}
 
 
 def traits_case(name: str, worker: Json, **traits: bool) -> Case:

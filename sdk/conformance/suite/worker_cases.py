@@ -34,6 +34,9 @@ PARENT = {"root_run_id": "7.0/0", "run_id": "7.0/0", "step": "b", "index": 0}
 INPUTS = [{"step": "a", "result_base64": RESULT}]
 # This job runs throughout a case, and must be neither stopped nor lost.
 CONNECT = [start_worker(), READY, *start_job("bystander", "$bystander")]
+# The call of each case.
+UNKNOWN_FIELD_CASES = {"old JobTracker rejects a field at startup": "poll",
+                       **{f"old JobTracker rejects a field on {call}": call for call in ("poll", "report", "complete", "return")}}
 
 
 class Exercise(NamedTuple):
@@ -68,6 +71,7 @@ def worker_cases(sdk: Sdk) -> Iterator[Case]:
     yield worker_case("worker reloads a rejected token", rotations, CONNECT, environment=TOKEN_FILE)
     yield startup(sdk)
     yield fixed_token(sdk)
+    yield from unknown_fields()
     yield from undeliverable_results()
     yield results_on_slow_link()
 
@@ -147,6 +151,18 @@ def fixed_token(sdk: Sdk) -> Case:
         return worker_case(name, [Part("", [*steps, inject("UNAUTHENTICATED", "poll", times=3), CLEAR_FAULTS, succeeded()])], setup)
     steps += [{"revoke_token": "UNAUTHENTICATED"}, {"expect": {"event": "left", "error": {"reason": "UNAUTHENTICATED"}}}]
     return worker_case(name, [Part("", steps)], setup, totals=NEVER_FAILS_A_JOB)
+
+
+def unknown_fields() -> Iterator[Case]:
+    """An older JobTracker rejects a field that its release lacks. Over gRPC, it ignores the field."""
+    for name, call in UNKNOWN_FIELD_CASES.items():
+        is_startup = name.endswith("startup")
+        prepare, trigger, verify, _ = Exercise([], [start_worker()], [READY, *run_job("t")]) if is_startup else exercise(call, "t")
+        steps = [*prepare, inject("unknown field", call, times="always"), *trigger, {"expect_logged": "upgrade the JobTrackers first"},
+                 *({"expect_request": {"call": call, "fault": "unknown field", "node": node}} for node in (1, 2)),
+                 {"pause": "1s"}, CLEAR_FAULTS, *verify]
+        totals = [*UNDISTURBED, {"request": {"call": call, "fault": "unknown field"}, "times_max": 100}]
+        yield worker_case(name, [Part("", steps)], [] if is_startup else CONNECT, totals=totals, jobtrackers=2, only="http")
 
 
 def undeliverable_results() -> Iterator[Case]:
