@@ -63,11 +63,15 @@ export const runDuration = (run, currentTime) =>
 /** Whether a run has failed or has an unknown outcome, and was neither retried nor dismissed. @param {Api<'Run'>} run */
 export const isUnresolved = (run) => (hasFailed(run) || run?.outcome_unknown) && !run.retried_by && !run.dismissed
 
-/** Marks a run that is parked or has an unknown outcome. @param {{run?: Api<'Run'>}} props */
-export const RunTag = ({ run }) =>
-  run?.outcome_unknown || run?.parked
-    ? html` <span class="tag">${t(run.parked ? 'parked' : 'unknown.outcome')}</span>`
-    : null
+/** Marks a run that is parked or out of contact, or has an unknown outcome. @param {{run?: Api<'Run'>}} props */
+export const RunTag = ({ run }) => {
+  const label =
+    (run?.parked && t('parked')) ||
+    (run?.out_of_contact && t('out.of.contact')) ||
+    (run?.succeeded_late && t('succeeded.late')) ||
+    (run?.outcome_unknown && t('unknown.outcome'))
+  return label ? html` <span class="tag">${label}</span>` : null
+}
 
 /** Shows which run retried this one, or that it was dismissed. @param {{run?: Api<'Run'>}} props */
 export const Resolution = ({ run }) =>
@@ -163,7 +167,8 @@ function RunDetails({ run, isChild, spec, isErrorShown, retry }) {
   useEffect(reveal, [])
   const final = hasEnded(run)
   return html`<div class="run-details" ref=${details}>
-    ${run.outcome_unknown && html`<p class="banner warn"><b>${t('unknown.outcome')}</b> ${t('unknown.text')}</p>`}
+    ${run.outcome_unknown && !run.succeeded_late && html`<p class="banner warn"><b>${t('unknown.outcome')}</b> ${t('unknown.text')}</p>`}
+    ${run.out_of_contact && html`<p class="banner warn"><b>${t('out.of.contact')}</b> ${t('out.of.contact.text')}</p>`}
     <div class="actions">
       ${(run.state === 'EXECUTING' || run.parked || (spec.on_demand && !final)) && html`<${ActionButton} name="terminate" id=${run.run_id} />`}
       ${run.has_steps && html`<button type="button" onClick=${showSteps}>${t('steps.show')}</button>`}

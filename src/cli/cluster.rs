@@ -141,6 +141,16 @@ enum Subcommands {
     #[cfg(feature = "server")]
     #[command(verbatim_doc_comment)]
     Recover(super::recover::Recover),
+    /// Let a JobTracker start again that has stopped because its cluster was recovered
+    ///
+    /// Use it if the recovery was a drill or a mistake. Stop the recovered cluster first: what it
+    /// has done since the recovery is lost, and those jobs run again.
+    ///
+    /// Example:
+    ///   raftsman cluster reinstate --data-dir /var/lib/raftsman
+    #[cfg(feature = "server")]
+    #[command(verbatim_doc_comment)]
+    Reinstate(super::reinstate::Reinstate),
     /// Transfer leadership to another JobTracker
     ///
     /// Example:
@@ -189,6 +199,8 @@ impl ClusterCommand {
             Subcommands::FinishUpgrade => finish_upgrade(global).await,
             #[cfg(feature = "server")]
             Subcommands::Recover(recover) => recover.run(global).await,
+            #[cfg(feature = "server")]
+            Subcommands::Reinstate(reinstate) => reinstate.run(),
             Subcommands::TransferLeader { to } => transfer_leader(global, to).await,
         }
     }

@@ -261,7 +261,7 @@ impl Drain {
     }
 }
 
-/// Polls until the TaskTracker is offline or, unless it is going to exit, idle.
+/// Polls until the TaskTracker has no executions, not even out of contact, and is offline if it is going to exit.
 async fn wait_until_idle(
     client: &JobClient,
     identity: &str,
@@ -278,8 +278,8 @@ async fn wait_until_idle(
         };
         let call = async |via, request| nodes(via).list_nodes(request).await;
         let page = client.read(request, call).await.map_err(Failure::from)?;
-        let Some(node) = page.nodes.into_iter().next().filter(|node| node.online) else { return Ok(()) };
-        if node.executing == 0 && !will_exit {
+        let Some(node) = page.nodes.into_iter().next() else { return Ok(()) };
+        if node.executing == 0 && !(will_exit && node.online) {
             return Ok(());
         }
         if last_reported.replace(node.executing) != Some(node.executing) {

@@ -66,6 +66,7 @@ const PAGES: &[Page] = pages! {
     "runners" "guides/tasktracker" + "reference/workers" "the shell and HTTP runners"
     "security" "operations/security" + "reference/access" "TLS, API tokens and roles"
     "single-sign-on" "operations/single-sign-on" + "reference/access" "logging in to the console through OpenID Connect or a proxy"
+    "sites" "operations/sites" "surviving the loss of a data centre"
     "tasktracker" "guides/tasktracker" + "reference/workers" "running jobs as scripts or HTTP requests; fencing tokens"
     "troubleshooting" "operations/on-call" + "reference/troubleshooting" "causes and fixes, by symptom"
     "upgrades" "operations/upgrades" "rolling upgrades and rollbacks"

@@ -267,6 +267,11 @@ fn with_hint(error: NodeError, data_dir: &Path) -> Failure {
         NodeError::Store(_) | NodeError::Storage(_) | NodeError::Secret(_) => {
             format!("the data directory is {}", data_dir.display())
         }
+        NodeError::Superseded { .. } => format!(
+            "empty {0} and add this node to that cluster; or, to continue with the old cluster, stop the new one and run \
+             `raftsman cluster reinstate --data-dir {0}`",
+            data_dir.display()
+        ),
         NodeError::Tls(_) => "see [tls] in `raftsman help configuration`".to_owned(),
         NodeError::Start(_) => "see [raft] in `raftsman help configuration`".to_owned(),
     };

@@ -54,6 +54,8 @@ mod recover;
 #[cfg(feature = "server")]
 mod reference;
 #[cfg(feature = "server")]
+mod reinstate;
+#[cfg(feature = "server")]
 mod snapshot;
 mod tasktracker;
 mod tls;

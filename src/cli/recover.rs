@@ -88,8 +88,8 @@ fn warning(lost: &RecoveryImpact, damage: Option<&str>) -> String {
     }
     format!(
         "{summary}. Later changes that only the other nodes acknowledged will be lost, and running \
-         jobs may run twice.\nNever start {others} with the old data again: empty the data \
-         directories before you reuse those hosts."
+         jobs may run twice.\nEmpty the data directories of {others} before you reuse those hosts. With \
+         the old data, they stop at startup only if they can reach the new cluster."
     )
 }
 

@@ -1,6 +1,7 @@
 //! Chooses the JobTracker to use from leadership updates and connection states. It does no I/O.
 //!
-//! The highest term wins, whichever JobTracker reports it. The leader is used while its connection is up.
+//! Within a cluster, the highest term wins, whichever JobTracker reports it. A cluster is forgotten once another one has replaced it at
+//! all connected addresses. The leader is used while its connection is up.
 //! Otherwise any connected JobTracker is used, because followers forward to the leader. A JobTracker outside any
 //! cluster, such as one whose disk was replaced, is the last resort.
 
@@ -99,9 +100,17 @@ pub(super) struct Roster {
     /// The configured addresses whose first connection attempt has not ended yet.
     untried: BTreeSet<Address>,
     reports: BTreeMap<Address, Report>,
-    leader: Option<Leader>,
-    /// The highest term that any JobTracker has reported.
+    /// The cluster that each connected JobTracker belongs to.
+    cluster_ids: BTreeMap<Address, String>,
+    clusters: BTreeMap<String, Leadership>,
+}
+
+/// What the JobTrackers of one cluster have reported.
+#[derive(Debug, Default)]
+struct Leadership {
+    /// The highest term.
     term: u64,
+    leader: Option<Leader>,
 }
 
 impl Roster {
@@ -116,8 +125,9 @@ impl Roster {
         self.addresses.keys()
     }
 
+    /// If two clusters are connected, a recovered or restored one has higher terms than its predecessor.
     pub(super) fn leader(&self) -> Option<&Leader> {
-        self.leader.as_ref()
+        self.clusters.values().max_by_key(|cluster| cluster.term)?.leader.as_ref()
     }
 
     pub(super) fn up(&mut self, address: &Address) {
@@ -130,6 +140,8 @@ impl Roster {
         self.addresses.insert(address.clone(), false);
         self.untried.remove(address);
         self.reports.remove(address);
+        self.cluster_ids.remove(address);
+        self.forget_replaced_clusters();
     }
 
     pub(super) fn apply_update(&mut self, from: &Address, reported: pb::SubscribeResponse) {
@@ -137,21 +149,35 @@ impl Roster {
         for known in &reported.jobtrackers {
             self.learn(&known.client_address);
         }
+        if self.reports.get(from) == Some(&Report::NoCluster) && reported.cluster_id.is_empty() {
+            return;
+        }
+        self.cluster_ids.insert(from.clone(), reported.cluster_id.clone());
+        self.forget_replaced_clusters();
         match reported.leadership {
-            Some(pb::subscribe_response::Leadership::Available(available)) => self.available(available),
+            Some(pb::subscribe_response::Leadership::Available(available)) => {
+                self.available(reported.cluster_id, available)
+            }
             Some(pb::subscribe_response::Leadership::Unavailable(unavailable)) => {
-                self.unavailable(from, unavailable)
+                self.unavailable(reported.cluster_id, from, unavailable)
             }
             None => {}
         }
     }
 
-    fn available(&mut self, available: pb::Available) {
+    fn forget_replaced_clusters(&mut self) {
+        if !self.cluster_ids.is_empty() {
+            self.clusters.retain(|id, _| self.cluster_ids.values().any(|connected| connected == id));
+        }
+    }
+
+    fn available(&mut self, cluster_id: String, available: pb::Available) {
         let Some(reported) = available.leader else { return };
         let Some(address) = self.learn(&reported.client_address) else { return };
-        if available.term >= self.term {
-            self.term = available.term;
-            self.leader = Some(Leader {
+        let cluster = self.clusters.entry(cluster_id).or_default();
+        if available.term >= cluster.term {
+            cluster.term = available.term;
+            cluster.leader = Some(Leader {
                 address,
                 node_id: reported.node_id,
                 name: reported.name,
@@ -162,13 +188,14 @@ impl Roster {
 
     /// Clears the leader if it reported its own unavailability or a higher term exists. A follower that lost
     /// contact proves nothing about the leader.
-    fn unavailable(&mut self, from: &Address, unavailable: pb::Unavailable) {
-        let deposed = self.leader.as_ref().is_some_and(|leader| {
+    fn unavailable(&mut self, cluster_id: String, from: &Address, unavailable: pb::Unavailable) {
+        let cluster = self.clusters.entry(cluster_id).or_default();
+        let deposed = cluster.leader.as_ref().is_some_and(|leader| {
             unavailable.term > leader.term || (leader.address == *from && unavailable.term >= leader.term)
         });
-        self.term = self.term.max(unavailable.term);
+        cluster.term = cluster.term.max(unavailable.term);
         if deposed {
-            self.leader = None;
+            cluster.leader = None;
         }
     }
 
@@ -191,8 +218,7 @@ impl Roster {
     /// Returns the leader if its connection is up. Otherwise `salt` selects one of the connected JobTrackers,
     /// if there is any.
     pub(super) fn choose(&self, salt: usize) -> Option<Address> {
-        if let Some(leader) = self.leader.as_ref().filter(|leader| self.is_connected_member(&leader.address))
-        {
+        if let Some(leader) = self.leader().filter(|leader| self.is_connected_member(&leader.address)) {
             return Some(leader.address.clone());
         }
         let mut up: Vec<&Address> =
@@ -242,6 +268,31 @@ mod tests {
         let leadership =
             pb::subscribe_response::Leadership::Available(pb::Available { leader: Some(leader), term });
         pb::SubscribeResponse { leadership: Some(leadership), ..Default::default() }
+    }
+
+    fn of_cluster(id: &str, update: pb::SubscribeResponse) -> pb::SubscribeResponse {
+        pb::SubscribeResponse { cluster_id: id.into(), ..update }
+    }
+
+    #[test]
+    fn terms_are_compared_only_within_a_cluster() {
+        let mut roster = Roster::new([address(1)]);
+        for (cluster, term) in [("volume", 3), ("empty", 900), ("volume", 4)] {
+            roster.down(&address(1));
+            roster.up(&address(1));
+            roster.apply_update(&address(1), of_cluster(cluster, available(1, term)));
+            assert_eq!(roster.leader().map(|leader| leader.term), Some(term));
+        }
+    }
+
+    #[test]
+    fn recovered_cluster_is_preferred_to_its_predecessor() {
+        let mut roster = Roster::new([address(1), address(2)]);
+        for (node, cluster, term) in [(2, "recovered", 900), (1, "old", 3), (1, "old", 4)] {
+            roster.up(&address(node));
+            roster.apply_update(&address(node), of_cluster(cluster, available(node, term)));
+            assert_eq!(roster.choose(0), Some(address(2)));
+        }
     }
 
     fn unavailable(term: u64) -> pb::SubscribeResponse {

@@ -39,6 +39,8 @@ const RETURN_BACKOFF: Duration = Duration::from_millis(200);
 pub struct DispatchConfig {
     /// A session that has sent nothing for this long is offline.
     pub reclaim_after: Duration,
+    /// How long the at-most-once executions of an offline session wait for its TaskTracker.
+    pub out_of_contact_max: Duration,
     /// How long user code may take to stop after it was asked to.
     pub terminate_grace: Duration,
 }
@@ -204,6 +206,7 @@ mod tests {
     fn dispatcher(capacity: u32) -> (Dispatcher, Instant, SessionId, NodeGroup) {
         let config = DispatchConfig {
             reclaim_after: Duration::from_secs(10),
+            out_of_contact_max: Duration::from_secs(60),
             terminate_grace: Duration::from_secs(1),
         };
         #[expect(clippy::disallowed_methods, reason = "the test needs only an arbitrary starting time")]

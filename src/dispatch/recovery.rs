@@ -9,7 +9,7 @@ use raftsman_state_machine::{BaseError, ReadRows, StateMachine};
 use crate::{DispatchConfig, Dispatcher, Event};
 
 impl Dispatcher {
-    /// Creates a new leader's dispatcher, with the online sessions and their executions.
+    /// Creates a new leader's dispatcher, with the online sessions and all executions.
     pub fn recover(
         config: DispatchConfig,
         machine: &StateMachine,
@@ -19,9 +19,10 @@ impl Dispatcher {
         for (session, (group, identity)) in machine.tables().indexes().sessions() {
             if machine.tables().tracker(group, identity)?.is_some_and(|row| row.is_online()) {
                 dispatcher.step(now, Event::Recovered { session, node_group: group.clone() });
-                let pushes = executions_of(machine, session, |_| true)?.into_iter().map(|(push, _)| push);
-                dispatcher.step(now, Event::Started { session, reserved: 0, pushes: pushes.collect() });
             }
+            // The executions that are out of contact have run timeouts too.
+            let pushes = executions_of(machine, session, |_| true)?.into_iter().map(|(push, _)| push);
+            dispatcher.step(now, Event::Started { session, reserved: 0, pushes: pushes.collect() });
         }
         Ok(dispatcher)
     }

@@ -31,7 +31,7 @@ impl JobTracker {
     /// Opens the data directory and starts Raft. The client port is bound, but the caller must serve it.
     ///
     /// # Errors
-    /// Fails if a port is in use, the data directory cannot be used, or Raft cannot start.
+    /// Fails if a port is in use, the data directory cannot be used, Raft cannot start, or a recovery has replaced the cluster.
     #[cfg(feature = "server")]
     pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<(JobTracker, ClientPort), NodeError>> {
         // Without the box, every calling crate would compile the whole node again; see docs/decisions/code.md.
@@ -47,7 +47,7 @@ impl JobTracker {
         let addresses = ListenAddresses { client: client_addr, peer: peer_addr };
         let peer_dialer = peer_dialer(&options)?;
         let environment = NodeEnvironment::production(peer_dialer.clone());
-        let (tracker, port) = JobTracker::start_in(options, addresses, environment).await?;
+        let (tracker, port, inputs) = JobTracker::assemble(options, addresses, environment).await?;
         let limiter = tracker.peer_connections().clone();
         let certificates = Certificates::start(&tracker, peer_dialer)?;
         tracker.start_member_lookups();
@@ -59,6 +59,12 @@ impl JobTracker {
                 raftsman_log::error!(%error, "the peer port closed");
             }
         });
+        // Raft already runs, so that nodes which start together can answer each other. But nothing is dispatched or served yet.
+        if let Err(error) = tracker.check_for_successor().await {
+            tracker.stop_without_serving().await;
+            return Err(error);
+        }
+        tracker.start_tasks(inputs);
         Ok((tracker, ClientPort { listener: client_port, tls: client_tls }))
     }
 
@@ -72,22 +78,26 @@ impl JobTracker {
         environment: NodeEnvironment,
     ) -> Result<(JobTracker, PeerPort), NodeError> {
         let (tracker, port, inputs) = JobTracker::assemble(options, addresses, environment).await?;
-        let TaskInputs { log, context, published, on_fatal } = inputs;
-        tracker.spawn(log_compaction::compact_log(tracker.clone(), log));
-        tracker.spawn(lead(tracker.clone(), context, published, on_fatal));
-        tracker.spawn(level_floor::raise(tracker.clone()));
-        tracker.spawn(stats_reporter::report(tracker.clone()));
-        tracker.spawn(disk_guard::watch(tracker.clone()));
-        tracker.spawn(state_compaction::watch(tracker.clone()));
-        tracker.spawn(quota_refresh::watch(tracker.clone()));
-        alarm::start(&tracker);
-        #[cfg(feature = "server")]
-        tracker.spawn(backup::schedule::run(tracker.clone()));
-        #[cfg(feature = "server")]
-        traces::start(&tracker);
-        #[cfg(feature = "server")]
-        auth::authenticate::start(&tracker);
+        tracker.start_tasks(inputs);
         Ok((tracker, port))
+    }
+
+    fn start_tasks(&self, inputs: TaskInputs) {
+        let TaskInputs { log, context, published, on_fatal } = inputs;
+        self.spawn(log_compaction::compact_log(self.clone(), log));
+        self.spawn(lead(self.clone(), context, published, on_fatal));
+        self.spawn(level_floor::raise(self.clone()));
+        self.spawn(stats_reporter::report(self.clone()));
+        self.spawn(disk_guard::watch(self.clone()));
+        self.spawn(state_compaction::watch(self.clone()));
+        self.spawn(quota_refresh::watch(self.clone()));
+        alarm::start(self);
+        #[cfg(feature = "server")]
+        self.spawn(backup::schedule::run(self.clone()));
+        #[cfg(feature = "server")]
+        traces::start(self);
+        #[cfg(feature = "server")]
+        auth::authenticate::start(self);
     }
 }
 

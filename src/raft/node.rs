@@ -37,6 +37,7 @@ use super::forward::{self, Forwarded, ForwardedCaller};
 use super::health::{DiskHealth, Fitness, Health, Space, stall};
 use super::identity::PeerIdentity;
 use super::leadership::{self, Leader, Leadership};
+use super::lineage::Lineage;
 use super::membership;
 use super::pb;
 use super::read_index::{self, ReadIndexBatcher};
@@ -79,6 +80,7 @@ pub(super) struct Shared {
     reads: ReadIndexBatcher,
     pub(super) health: Arc<Health>,
     removal: Arc<RemovalTracker>,
+    pub(super) lineage: Lineage,
     /// Ensures that the warning about lost acknowledged entries is logged only once.
     lost_entries_warning: Once,
     /// The highest feature level that this node reports. Only tests lower it.
@@ -209,6 +211,7 @@ impl RaftNode {
                 reads,
                 health,
                 removal,
+                lineage: Lineage::default(),
                 lost_entries_warning: Once::new(),
                 feature_level_max: AtomicU32::new(NEWEST),
                 started,

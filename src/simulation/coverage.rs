@@ -130,6 +130,7 @@ rare! {
     SignalTimeouts: 0 per mille, "waits for a signal that timed out";
     LostWithOption: 0 per mille, "lost executions of jobs with the at-most-once option";
     LostAfterMark: 0 per mille, "executions that were lost after the at-most-once mark";
+    OutOfContact: 0 per mille, "at-most-once executions that were out of contact";
     // Likewise for the seeds of shared processes.
     ProcessQuarantines: 0 per mille, "suspects that started in a process with a number";
     DispatchesHeldBack: 0 per mille, "dispatches that were in flight when a hold began";

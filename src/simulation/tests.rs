@@ -177,6 +177,7 @@ fn simulation_upholds_the_guarantees_of_checkpoints() {
         RareEvent::SignalTimeouts,
         RareEvent::LostWithOption,
         RareEvent::LostAfterMark,
+        RareEvent::OutOfContact,
         RareEvent::LeaderChanges,
         RareEvent::Crashes,
     ];

@@ -243,6 +243,11 @@ impl Tracker {
         self.running.contains_key(&execution)
     }
 
+    #[cfg(feature = "simulation")]
+    pub(super) fn awaits_answer(&self, execution: ExecutionId) -> bool {
+        self.unacked.contains_key(&execution)
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.running.is_empty() && self.unacked.is_empty()
     }

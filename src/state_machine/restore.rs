@@ -24,7 +24,9 @@ use super::lifecycle::end;
 use super::lifecycle::occurrences;
 use super::lifecycle::workflow::advance;
 use super::lifecycle::workflow::budget::Budget;
-use super::schema::command::{Command, LogEntry, OfflineReason, RaiseLevel, TrackerOffline};
+use super::schema::command::{
+    Command, LogEntry, OfflineReason, RaiseLevel, Reclaim, ReclaimReason, TrackerOffline,
+};
 use super::schema::key::Key;
 use super::schema::level::FLOOR;
 use super::schema::limits::DUE_PER_ENTRY_MAX;
@@ -323,13 +325,13 @@ fn finish_due(machine: &mut StateMachine, at: Timestamp) -> Result<Phase, BaseEr
     })
 }
 
-/// Returns the sessions of the TaskTrackers that were online in the old cluster.
+/// Returns the sessions of the TaskTrackers that were online in the old cluster, or had runs out of contact.
 fn online(machine: &StateMachine) -> Result<Vec<SessionId>, BaseError> {
     let mut online = Vec::new();
     for (session, (group, identity)) in machine.tables.indexes().sessions() {
         let key = Key::Tracker(group.clone(), identity.clone());
         if let Some(Row::Tracker(row)) = machine.tables.get(&key)?
-            && row.is_online()
+            && (row.is_online() || machine.tables.indexes().executing_on(session) > 0)
         {
             online.push(session);
         }
@@ -337,11 +339,14 @@ fn online(machine: &StateMachine) -> Result<Vec<SessionId>, BaseError> {
     Ok(online)
 }
 
-/// Marks these sessions offline. Their executions are reclaimed as if the TaskTrackers had gone silent.
+/// Marks these sessions offline as if the TaskTrackers had gone silent, and reclaims all their executions.
 fn disconnect(machine: &mut StateMachine, at: Timestamp, sessions: Vec<SessionId>) -> Result<(), BaseError> {
     let offline =
         |session| Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent });
-    let entry = LogEntry::new(at, sessions.into_iter().map(offline));
+    let executions =
+        sessions.iter().flat_map(|session| machine.tables.indexes().executions_of(*session)).collect();
+    let reclaim = Command::Reclaim(Reclaim { executions, reason: ReclaimReason::TrackerSilent });
+    let entry = LogEntry::new(at, sessions.into_iter().map(offline).chain([reclaim]));
     // No workflow may start or create children before the restore has handled the missed runs.
     machine.begin_entry(machine.applied_index() + 1, at).apply(&entry, Budget::exhausted()).map(drop)
 }

@@ -1,4 +1,4 @@
-//! `node.json`: the node's identity, its format, and whether it is under repair.
+//! `node.json`: the node's identity, its format, the recoveries that it knows of, and whether it is under repair.
 //!
 //! No other node can restore it, so it has a checksum and a second copy. Older releases ignore both. They write the file without
 //! a checksum, and such a file is accepted.
@@ -30,6 +30,21 @@ pub(super) struct NodeFile {
     pub(super) cluster_id: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) repair: Option<Repair>,
+    /// The ids of the clusters from which this one was recovered, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) predecessors: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) successor: Option<Successor>,
+}
+
+/// A cluster that was recovered from the node's cluster, and because of which the node has stopped.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Successor {
+    pub cluster_id: String,
+    /// The name of the former member that belongs to it.
+    pub node: String,
+    /// Whether an operator has decided that the node serves nevertheless.
+    pub is_overruled: bool,
 }
 
 /// A pending repair. The node may have lost synced entries, its term or its vote, and no leader has restored

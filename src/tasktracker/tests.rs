@@ -103,6 +103,7 @@ impl FakeSession {
             term,
             heartbeat_interval,
             stop_working_after,
+            limits: Some(current_limits()),
             ..Default::default()
         };
         self.send(FromCluster::Welcome(welcome)).await;
@@ -532,6 +533,7 @@ async fn heartbeats_continue_while_a_runner_blocks_its_thread() {
         term: 1,
         heartbeat_interval: Some(prost_types::Duration { seconds: 0, nanos: 50_000_000 }),
         stop_working_after: Some(prost_types::Duration { seconds: 60, nanos: 0 }),
+        limits: Some(current_limits()),
         ..Default::default()
     };
     session.send(FromCluster::Welcome(welcome)).await;
@@ -556,4 +558,8 @@ async fn heartbeats_continue_while_a_runner_blocks_its_thread() {
         assert_eq!(session.result().await.action(), pb::Action::ExecuteSuccess, "the runner that {note}");
         session.ack(number).await;
     }
+}
+
+fn current_limits() -> pb::SessionLimits {
+    pb::SessionLimits { leader_level: raftsman_domain::level::NEWEST, ..Default::default() }
 }

@@ -33,6 +33,8 @@ pub(crate) struct Planning<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeats {
     Allowed,
+    /// The caller has confirmed the repeats. That does not cover work that is still executing.
+    Confirmed,
     /// The caller has chosen one run, and so decides about its unknown outcome.
     RefusedForRun,
     Refused,
@@ -40,7 +42,7 @@ pub(crate) enum Repeats {
 
 impl Repeats {
     pub(crate) fn unless_allowed(self, allow_repeat: bool) -> Repeats {
-        if allow_repeat { Repeats::Allowed } else { self }
+        if allow_repeat { Repeats::Confirmed } else { self }
     }
 
     /// Leaves only those warnings in need of a confirmation that refuse the request.
@@ -48,6 +50,7 @@ impl Repeats {
         for warning in &mut plan.warnings {
             warning.needs_confirmation &= match self {
                 Repeats::Allowed => false,
+                Repeats::Confirmed => warning.code == WarningCode::StillExecuting,
                 Repeats::RefusedForRun => warning.code != WarningCode::RepeatsUnknownOutcome,
                 Repeats::Refused => true,
             };
@@ -106,15 +109,16 @@ impl<'a> Planning<'a> {
         if self.is_dry_run || !backend.is_leader() && !only_warns {
             backend.catch_up(None).await?;
         }
-        let now = backend.now();
-        let trial = backend.read(|machine| plan_for_caller(machine, envelope.clone(), now));
-        let Trial { reply, mut plans } = trial.map_err(|error| storage_error(&error))?;
-        plans.iter_mut().for_each(|plan| self.repeats.confirm(plan));
-        if !self.is_dry_run
-            && let Some(error) = plans.iter().find_map(unconfirmed)
-        {
-            return Err(error.into());
+        let mut trial = self.plan(&envelope)?;
+        if !self.is_dry_run && trial.plans.iter().any(|plan| unconfirmed(plan).is_some()) {
+            // A refusal is final, so it must not come from a leader that has been replaced.
+            backend.catch_up(None).await?;
+            trial = self.plan(&envelope)?;
+            if let Some(error) = trial.plans.iter().find_map(unconfirmed) {
+                return Err(error.into());
+            }
         }
+        let Trial { reply, plans } = trial;
         let done = if self.is_dry_run {
             Committed {
                 index: 0,
@@ -129,6 +133,14 @@ impl<'a> Planning<'a> {
             *self.plans.lock() = plans;
         }
         Ok(done)
+    }
+
+    fn plan(&self, envelope: &Envelope) -> Result<Trial, Status> {
+        let now = self.backend.now();
+        let trial = self.backend.read(|machine| plan_for_caller(machine, envelope.clone(), now));
+        let mut trial = trial.map_err(|error| storage_error(&error))?;
+        trial.plans.iter_mut().for_each(|plan| self.repeats.confirm(plan));
+        Ok(trial)
     }
 
     fn commit_unplanned(&self, envelope: Envelope) -> BoxFuture<'_, Result<Committed, Status>> {

@@ -164,18 +164,10 @@ impl TaskTrackerHandler {
     }
 
     /// Routes a report about executions, of which `newest` has the highest id.
-    ///
-    /// Behind a balancer, a report can reach a leader that does not know yet that it was replaced. It would take an execution that its
-    /// successor has started for a guess, and the TaskTracker would drop the result for good. Such a leader therefore catches up first.
     async fn route_report<T>(&self, request: &Request<T>, newest: Option<u64>) -> Result<Route<'_>, Status> {
         let route = self.router.route(request).await?;
-        let is_ahead = |execution: ExecutionId| {
-            self.tracker.with_state(|machine| {
-                let meta = machine.tables().meta();
-                execution.0.index() > meta.id_base + meta.applied
-            })
-        };
-        if matches!(route, Route::Local(_)) && newest.map(ExecutionId::from_u64).is_some_and(is_ahead) {
+        let is_ahead = |execution| self.tracker.is_behind_execution(ExecutionId::from_u64(execution));
+        if matches!(route, Route::Local(_)) && newest.is_some_and(is_ahead) {
             Box::pin(linearize(&self.tracker)).await?;
             return self.router.route(request).await;
         }

@@ -204,6 +204,7 @@ pub(crate) struct SessionParams {
     pub(crate) times: SessionTimes,
     pub(crate) limits: Limits,
     pub(crate) leader: String,
+    pub(crate) cluster_id: String,
 }
 
 /// Converts a message to its wire form. The result is a single message, except for a push of large jobs.
@@ -227,8 +228,10 @@ pub(crate) fn to_tracker(message: ToTracker, params: &SessionParams) -> Vec<pb::
                 samples_per_poll_max: SAMPLES_PER_POLL_MAX,
                 result_lines_bytes_max: RESULT_LINES_BYTES_MAX,
                 progress_message_bytes_max: MESSAGE_BYTES_MAX,
+                leader_level: raftsman_domain::level::NEWEST,
             }),
             leader: params.leader.clone(),
+            cluster_id: params.cluster_id.clone(),
         }),
         ToTracker::Rejected(rejected) => Response::Refused(rejection(rejected)),
         ToTracker::HeartbeatAck(sequence) => Response::HeartbeatAck(pb::HeartbeatAck { sequence }),

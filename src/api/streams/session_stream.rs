@@ -81,6 +81,7 @@ pub(crate) fn open(
         times: tracker.options().sessions,
         limits: tracker.with_state(|machine| machine.tables().meta().limits),
         leader: tracker.name().to_owned(),
+        cluster_id: tracker.raft().identity().cluster().unwrap_or_default(),
     };
     let has_pushed_secrets = Arc::<AtomicBool>::default();
     let pushed_secrets = Arc::clone(&has_pushed_secrets);

@@ -211,6 +211,7 @@ mod tests {
                 "has_checkpoints": false,
                 "has_steps": false,
                 "manual": false,
+                "out_of_contact": false,
                 "outcome_unknown": false,
                 "parks": 0,
                 "reclaims": 0,
@@ -222,7 +223,8 @@ mod tests {
                 "revision": 0,
                 "run_id": "42.0/0",
                 "state": "DEAD",
-                "stop_requested": false
+                "stop_requested": false,
+                "succeeded_late": false
               },
               "secret_param_names": [],
               "spec": {

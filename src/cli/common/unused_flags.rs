@@ -8,9 +8,10 @@ use super::time_args::TypedTime;
 const CONNECTION: [&str; 5] = ["addr", "tls", "ca_file", "token_file", "request_timeout"];
 
 /// Commands that never connect to a cluster as a client, with all their subcommands.
-const LOCAL: [&str; 15] = [
+const LOCAL: [&str; 16] = [
     "checkpoint",
     "cluster recover",
+    "cluster reinstate",
     "completions",
     "config",
     "cron",

@@ -7,7 +7,9 @@ use crate::common::json;
 /// Returns the STATE cell of a run, such as `DEAD (outcome unknown)`. `note` is a further remark, or empty.
 pub(super) fn state_cell(state: &str, run: &pb::Run, note: &str) -> String {
     let own = match () {
+        () if run.succeeded_late => "succeeded late",
         () if run.outcome_unknown => "outcome unknown",
+        () if run.out_of_contact => "out of contact",
         () if run.parked.is_some() => "parked",
         () => "",
     };
@@ -29,6 +31,9 @@ pub(super) fn summary(run: Option<&pb::Run>) -> String {
 pub(super) fn lines(run: &pb::Run) -> impl Iterator<Item = (&'static str, String)> {
     let id = &run.run_id;
     let outcome = || match run.dismissed {
+        _ if run.succeeded_late => {
+            "unknown when the run ended, but its worker has reported a success since".to_owned()
+        }
         true => format!("unknown when the run ended; `raftsman job logs {id}` shows why it was dismissed"),
         false => format!(
             "unknown; check whether run {id} did its work, or still runs on its worker, before you retry it"

@@ -117,6 +117,8 @@ rules! {
     OutboxRejected 33 "outbox_rejected" "rows";
     /// The first row of an outbox has waited too long.
     OutboxLag 34 "outbox_lag" "ms";
+    /// A cluster that was recovered from this one runs beside it.
+    SplitBrain 35 "split_brain" "clusters";
 }
 
 impl AlarmRule {

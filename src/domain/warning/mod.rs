@@ -47,6 +47,7 @@ codes! {
     RepeatsSuccess "REPEATS_SUCCESS" "Work that succeeded runs again."
     RepeatsUnknownOutcome "REPEATS_UNKNOWN_OUTCOME" "At-most-once work with an unknown outcome runs again."
     RepeatsStartedWork "REPEATS_STARTED_WORK" "Another run has done part of the work, or is doing it."
+    StillExecuting "STILL_EXECUTING" "A TaskTracker is still doing the at-most-once work. No flag confirms this."
     RepeatsTrigger "REPEATS_TRIGGER" "A trigger and a failed run may stand for the same work."
     RepeatsNewerJob "REPEATS_NEWER_JOB" "A newer job with the same task id may do the work."
     RepeatsSettledRun "REPEATS_SETTLED_RUN" "The run was already retried or dismissed."
@@ -96,6 +97,7 @@ impl WarningCode {
             C::RepeatsSuccess
                 | C::RepeatsUnknownOutcome
                 | C::RepeatsStartedWork
+                | C::StillExecuting
                 | C::RepeatsFinishedSchedule
                 | C::HistoryIncomplete
                 | C::ScheduleRemoved
@@ -110,6 +112,7 @@ impl WarningCode {
             C::RepeatsSuccess
             | C::RepeatsUnknownOutcome
             | C::RepeatsStartedWork
+            | C::StillExecuting
             | C::RepeatsTrigger
             | C::RepeatsNewerJob
             | C::RepeatsSettledRun

@@ -94,6 +94,10 @@ impl LocalMonitor {
         let certificates = tracker.certificate_periods();
         #[cfg(not(feature = "server"))]
         let certificates = Vec::new();
+        #[cfg(feature = "server")]
+        let successor = tracker.running_successor();
+        #[cfg(not(feature = "server"))]
+        let successor = None;
         let leaderless = self.leaderless_since.map(|since| now.saturating_duration_since(since)).or(cut_off);
         let open_ports = tracker.options().open_ports();
         let disk_health = tracker.raft().disk_health();
@@ -108,6 +112,7 @@ impl LocalMonitor {
             is_disk_stalled: disk_health.is_stalled(),
             time_since_leader_contact: tracker.raft().time_since_leader_contact(),
             backup: tracker.backup_age(),
+            successor,
             certificates,
             wall_time: tracker.clock().wall(),
         }

@@ -106,6 +106,7 @@ impl SubjectForm {
             AlarmRule::JobTrackerDown
             | AlarmRule::ClockSkew
             | AlarmRule::NoLeader
+            | AlarmRule::SplitBrain
             | AlarmRule::DiskLow
             | AlarmRule::OpenFiles
             | AlarmRule::Memory

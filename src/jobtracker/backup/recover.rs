@@ -10,8 +10,8 @@ use raftsman_domain::Timestamp;
 use raftsman_net::tls::Dialer;
 use raftsman_raft::{TlsDial, identify};
 use raftsman_state_machine::IdFloor;
-use raftsman_storage::blocking;
 use raftsman_storage::new_cluster::{BootstrapError, KnownCluster, StoppedNode};
+use raftsman_storage::{DataDir, DataDirError, Successor, blocking};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -47,7 +47,7 @@ pub struct RecoveryImpact {
     pub cluster_id: String,
     /// The surviving node.
     pub node: String,
-    /// The voters that must never start again.
+    /// The voters that are left behind.
     pub others: Vec<String>,
     /// Any log entries after this index are lost.
     pub last_index: u64,
@@ -127,6 +127,17 @@ impl Recovery {
     pub async fn begin(self, floor: impl Into<IdFloor>) -> Result<String, RecoverError> {
         Ok(self.node.bootstrap_new_cluster(floor.into()).await?.cluster_id)
     }
+}
+
+/// Lets a node start again that has stopped because of a recovery. Returns the cluster that it now ignores, if there is one.
+///
+/// # Errors
+/// Fails if the data directory is in use or cannot be written.
+pub fn reinstate(dir: &Path) -> Result<Option<Successor>, DataDirError> {
+    let mut data_dir = DataDir::open_existing(dir)?;
+    let Some(successor) = data_dir.successor() else { return Ok(None) };
+    data_dir.set_successor(Successor { is_overruled: true, ..successor.clone() })?;
+    Ok(Some(successor))
 }
 
 /// Returns whether `address` accepts TCP connections.

@@ -240,6 +240,9 @@ settings! {
         /// A TaskTracker that has been silent for this long is marked offline, and its executions are
         /// reclaimed so that they can run elsewhere.
         reclaim_after: Millis = Millis::from_secs(10),
+        /// How much longer the at-most-once runs of such a TaskTracker stay EXECUTING, because it may still report them. They then end
+        /// with an unknown outcome.
+        out_of_contact_max: Millis = Millis::from_secs(60),
         /// How long a run may take to stop after it was asked to terminate. After that, it is killed.
         terminate_grace: Millis = Millis::from_secs(10),
         /// How long a JobTracker that is shutting down waits for in-flight requests to complete.

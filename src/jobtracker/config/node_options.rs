@@ -83,6 +83,7 @@ impl Config {
                 heartbeat: scheduler.session_heartbeat.into(),
                 stop_working_after: scheduler.stop_working_after.into(),
                 reclaim_after: scheduler.reclaim_after.into(),
+                out_of_contact_max: scheduler.out_of_contact_max.into(),
                 terminate_grace: scheduler.terminate_grace.into(),
             },
             disk_free_min_percent: self.limits.disk_free_min_percent,

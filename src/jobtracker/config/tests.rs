@@ -155,7 +155,7 @@ fn invalid_alarm_settings_are_rejected() {
                 failure_percent = 101\ndead_run_window = \"0ms\"\ntasktracker_missed_for = \"1s\"\n\
                 [smtp]\nto = [\"ops\"]\nport = 0\nuser = \"u\"\n";
     expect_test::expect![[r#"
-        alarms.off: unknown rule "backlog"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry, job_failed, run_failures, job_slow, job_stale, calendar_expiry, slow_disk, backup_stale, job_blocked, approval_pending, step_failed, job_late, job_skipped, signal_unread, target_failing, outbox_unreachable, outbox_claimed, outbox_rejected, outbox_lag (raftsman.toml:2)
+        alarms.off: unknown rule "backlog"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry, job_failed, run_failures, job_slow, job_stale, calendar_expiry, slow_disk, backup_stale, job_blocked, approval_pending, step_failed, job_late, job_skipped, signal_unread, target_failing, outbox_unreachable, outbox_claimed, outbox_rejected, outbox_lag, split_brain (raftsman.toml:2)
         alarms.severities: "bad" is neither "warning" nor "critical" (raftsman.toml:3)
         alarms.webhooks: webhook ops has an invalid URL; expected a URL such as https://ops.example/hook (raftsman.toml:4)
         alarms.webhooks: invalid webhook name mail; a name must not be `mail` or contain `+` (raftsman.toml:4)
@@ -163,7 +163,7 @@ fn invalid_alarm_settings_are_rejected() {
         alarms.webhooks: has an entry without a valid name; expected NAME=URL (raftsman.toml:4)
         alarms.webhook_secrets: unknown target b; configured targets: a (raftsman.toml:5)
         alarms.routes: unknown target mail; configured targets: a (raftsman.toml:6)
-        alarms.routes: unknown rule "dead"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry, job_failed, run_failures, job_slow, job_stale, calendar_expiry, slow_disk, backup_stale, job_blocked, approval_pending, step_failed, job_late, job_skipped, signal_unread, target_failing, outbox_unreachable, outbox_claimed, outbox_rejected, outbox_lag (raftsman.toml:6)
+        alarms.routes: unknown rule "dead"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry, job_failed, run_failures, job_slow, job_stale, calendar_expiry, slow_disk, backup_stale, job_blocked, approval_pending, step_failed, job_late, job_skipped, signal_unread, target_failing, outbox_unreachable, outbox_claimed, outbox_rejected, outbox_lag, split_brain (raftsman.toml:6)
         alarms.dead_run_window: is 0ms; must be at least 10ms (raftsman.toml:8)
         alarms.failure_percent: is 101; must be 1 to 100 (raftsman.toml:7)
         alarms.tasktracker_missed_for: is 1s; must be more than alarms.tasktracker_offline_after, 30s (raftsman.toml:9)

@@ -4,6 +4,8 @@ mod bursts;
 mod delivery;
 mod identities;
 mod isolation;
+mod lost_executions;
+mod overdue_plans;
 mod process_holds;
 mod routes;
 mod samples;
@@ -88,6 +90,7 @@ impl Term {
         let now = SystemClock.monotonic();
         let timeouts = DispatchConfig {
             reclaim_after: Duration::from_secs(10),
+            out_of_contact_max: Duration::from_secs(60),
             terminate_grace: Duration::from_secs(10),
         };
         let minute = Millis::from_secs(60);

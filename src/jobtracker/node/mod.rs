@@ -13,9 +13,12 @@ mod leader_changes;
 mod member_lookups;
 mod options;
 mod proposals;
+mod reports;
 mod response_cache;
 #[cfg(feature = "server")]
 mod stalled_reads;
+#[cfg(feature = "server")]
+mod succession;
 #[cfg(test)]
 mod tests;
 
@@ -98,6 +101,11 @@ pub enum NodeError {
     Tls(#[from] TlsError),
     #[error("cannot write the admin token to the data directory: {0}")]
     Secret(std::io::Error),
+    #[error(
+        "this node does not serve, because `cluster recover` has replaced its cluster by cluster {cluster_id} on JobTracker {node}, \
+         and two clusters would run the same jobs"
+    )]
+    Superseded { cluster_id: String, node: String },
 }
 
 /// A handle to a running JobTracker. Clones refer to the same node.
@@ -158,7 +166,10 @@ struct Shared {
     /// The tickets of requests that other JobTrackers forward to this node.
     forward_tickets: ForwardTickets,
     /// Holds the lock of the directory until the databases are closed.
-    _data_dir: Arc<Mutex<DataDir>>,
+    #[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only its lock matters"))]
+    data_dir: Arc<Mutex<DataDir>>,
+    #[cfg(feature = "server")]
+    running_successor: Mutex<Option<(String, String)>>,
     client_addr: SocketAddr,
     peer_addr: SocketAddr,
     stopping: CancellationToken,
@@ -219,6 +230,8 @@ impl JobTracker {
             on_fatal: Arc::clone(&on_fatal),
         };
         let Store { log, state, data_dir } = open(&options.data_dir, state_options)?;
+        #[cfg(feature = "server")]
+        succession::check_stored(&data_dir)?;
         let disk_monitor = DiskMonitor::new(&data_dir, &log, &state);
         #[cfg(feature = "server")]
         let creation = ClusterCreation::new(data_dir.cluster_id().is_some());
@@ -238,6 +251,7 @@ impl JobTracker {
         };
         let machine = Arc::clone(state.machine());
         let raft = RaftNode::start(setup, log.clone(), state.state_machine(), state.clone()).await?;
+        raft.set_predecessors(data_dir.lock().predecessors());
         raft.announce_address_to(options.join.clone());
         let (published, leader) = watch::channel(None);
         let disk_low = Arc::new(AtomicBool::new(false));
@@ -247,6 +261,7 @@ impl JobTracker {
             clock: Arc::clone(&clock),
             timeouts: DispatchConfig {
                 reclaim_after: options.sessions.reclaim_after,
+                out_of_contact_max: options.sessions.out_of_contact_max,
                 terminate_grace: options.sessions.terminate_grace,
             },
             queue_capacities: options.queue_capacities,
@@ -310,7 +325,9 @@ impl JobTracker {
             progress: Arc::default(),
             tasktracker_info: Arc::default(),
             forward_tickets: ForwardTickets::default(),
-            _data_dir: data_dir,
+            data_dir,
+            #[cfg(feature = "server")]
+            running_successor: Mutex::default(),
             client_addr,
             peer_addr,
             stopping: CancellationToken::new(),

@@ -108,6 +108,7 @@ pub struct SessionTimes {
     pub heartbeat: Duration,
     pub stop_working_after: Duration,
     pub reclaim_after: Duration,
+    pub out_of_contact_max: Duration,
     pub terminate_grace: Duration,
 }
 
@@ -117,6 +118,7 @@ impl Default for SessionTimes {
             heartbeat: Duration::from_secs(1),
             stop_working_after: Duration::from_secs(7),
             reclaim_after: Duration::from_secs(10),
+            out_of_contact_max: Duration::from_secs(60),
             terminate_grace: Duration::from_secs(10),
         }
     }

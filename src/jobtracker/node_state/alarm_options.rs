@@ -200,6 +200,7 @@ pub const fn default_severity(rule: AlarmRule) -> AlarmSeverity {
         | AlarmRule::FailureRatio
         | AlarmRule::JobTrackerDown
         | AlarmRule::NoLeader
+        | AlarmRule::SplitBrain
         | AlarmRule::DiskLow
         | AlarmRule::OutboxUnreachable
         | AlarmRule::OutboxClaimed
@@ -280,6 +281,7 @@ impl AlarmOptions {
             | AlarmRule::JobTrackerDown
             | AlarmRule::ClockSkew
             | AlarmRule::NoLeader
+            | AlarmRule::SplitBrain
             | AlarmRule::DiskLow
             | AlarmRule::OpenFiles
             | AlarmRule::Memory
@@ -320,6 +322,7 @@ impl AlarmOptions {
             | AlarmRule::JobTrackerDown
             | AlarmRule::ClockSkew
             | AlarmRule::NoLeader
+            | AlarmRule::SplitBrain
             | AlarmRule::DiskLow
             | AlarmRule::OpenFiles
             | AlarmRule::Memory

@@ -199,6 +199,8 @@ impl PeerService for PeerPort {
                 || self.node.awaits_repair().is_some(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             feature_level_max: level::NEWEST,
+            predecessors: self.shared().lineage.predecessors.lock().clone(),
+            leads: self.node.serves_as_leader(),
         }))
     }
 

@@ -41,6 +41,8 @@ pub(super) struct Options {
     /// The duration of the fault phase.
     pub(super) fault_phase: Ms,
     pub(super) trackers: usize,
+    /// The number of TaskTrackers that report through a load balancer.
+    pub(super) balanced_trackers: usize,
     /// The minimum and maximum capacity of a TaskTracker.
     pub(super) capacity: (u64, u64),
     pub(super) timers: Timers,
@@ -133,6 +135,9 @@ const DRAINS_MODULUS: u64 = 9;
 /// The same for pauses and bulk cancels.
 const INCIDENTS_REMAINDERS: [u64; 3] = [8, 9, 10];
 const INCIDENTS_MODULUS: u64 = 11;
+/// The seeds with these remainders have a load balancer and short pauses of the leader.
+const BALANCER_REMAINDERS: [u64; 3] = [1, 3, 5];
+const BALANCER_MODULUS: u64 = 7;
 /// The SDK's default timers. The short ones would expire before a slow disk commits a session.
 const SDK_TIMERS: Timers =
     Timers { heartbeat: 1_000, stop_working_after: 7_000, welcome_timeout: 5_000, silence_max: 3_000 };
@@ -177,6 +182,10 @@ impl Options {
         if INCIDENTS_REMAINDERS.contains(&(seed % INCIDENTS_MODULUS)) {
             faults.extend(draw_incidents(seed, fault_phase));
         }
+        let has_balancer = BALANCER_REMAINDERS.contains(&(seed % BALANCER_MODULUS));
+        if has_balancer {
+            faults.extend(draw_leader_pauses(seed, fault_phase, 2 * election));
+        }
         let path = NetworkPath { delay, ..NetworkPath::GOOD };
         let workload = *rng.pick(&WORKLOADS);
         let request_interval = match workload {
@@ -189,8 +198,10 @@ impl Options {
             hosts,
             fault_phase,
             trackers,
+            balanced_trackers: if has_balancer { trackers - 1 } else { 0 },
             capacity: (1, 6),
-            timers: Timers::SHORT,
+            // A balancer gives up on a frozen node early.
+            timers: if has_balancer { Timers { silence_max: 900, ..Timers::SHORT } } else { Timers::SHORT },
             reclaim_after: Duration::from_millis(RECLAIM_AFTER),
             request_interval,
             longest_work,
@@ -226,6 +237,7 @@ impl Options {
             hosts,
             fault_phase: faults.first().map_or(500, |fault| fault.at + fault.duration),
             trackers: 1,
+            balanced_trackers: 0,
             capacity: (64, 64),
             timers: SDK_TIMERS,
             reclaim_after: SessionTimes::default().reclaim_after,
@@ -244,6 +256,7 @@ impl Options {
             queue_capacities: QueueCapacities::default(),
             sessions: SessionTimes {
                 reclaim_after: self.reclaim_after,
+                out_of_contact_max: Duration::from_secs(10),
                 terminate_grace: Duration::from_secs(1),
                 ..SessionTimes::default()
             },
@@ -384,6 +397,18 @@ fn draw(rng: &mut Rng, family: usize, hosts: usize, trackers: usize, wrong_clock
         17 => FaultKind::Restart(host),
         _ => FaultKind::TransferLeadership(host),
     }
+}
+
+/// Freezes leaders just long enough to be replaced, and often their successors right afterwards.
+fn draw_leader_pauses(seed: u64, fault_phase: Ms, election: Ms) -> Vec<Fault> {
+    let rng = &mut Rng::new(seed ^ 0x6261_6C61_6E63_6500);
+    let (mut faults, mut at) = (Vec::new(), 3_000);
+    while at < fault_phase {
+        let duration = election + rng.between(100, 1_500);
+        faults.push(Fault { at, duration, kind: FaultKind::Freeze(FaultTarget::Leader) });
+        at += duration + if rng.percent(40) { rng.between(10, 300) } else { rng.between(2_000, 6_000) };
+    }
+    faults
 }
 
 impl fmt::Display for Options {

@@ -76,6 +76,9 @@ impl World {
                     self.after(2, SimEvent::Detached { stream });
                 }
             }
+            TrackerAction::Send(FromTracker::Completed(results)) if self.is_behind_balancer(number) => {
+                self.send_through_balancer(number, results)
+            }
             TrackerAction::Send(message) => self.send_to_leader(number, message),
             TrackerAction::Begin(push) => self.begin_execution(number, &push)?,
             TrackerAction::Interrupt(execution, why) => {
@@ -215,6 +218,11 @@ impl World {
         let Some(message) = self.links.get_mut(&stream).and_then(|link| link.to_tracker.pop_front()) else {
             return Ok(());
         };
+        if let ToTracker::CompletedAck(answers) = &message {
+            answers
+                .iter()
+                .try_for_each(|(execution, answer)| self.history.check_final_answer(*execution, *answer))?;
+        }
         if self.trackers[number].alive && self.trackers[number].stream == Some(stream) {
             self.with_tracker(number, |tracker, now, actions| tracker.received(now, message, actions))?;
         }

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use raftsman_domain::{ExecutionId, Identity, Millis, NodeGroup, Timestamp};
 use raftsman_raft::Member;
 use raftsman_state_machine::schema::command::JobRef;
+use raftsman_state_machine::schema::reply::CompleteReply;
 use raftsman_storage::Node;
 use tempfile::TempDir;
 
@@ -22,6 +23,7 @@ use super::super::rng::Rng;
 use super::super::tracker::{Ms, Tracker};
 use super::super::workload::{Environment as _, Workload};
 use super::applied_log::AppliedLog;
+use super::balancer::{Answers, Report};
 use super::clients::Clients;
 use super::host::{Host, HostConfig};
 use super::net::{Net, address_of};
@@ -50,6 +52,9 @@ pub(super) enum SimEvent {
     ToLeader { stream: u64 },
     ToTracker { tracker: usize, stream: u64 },
     Lost { tracker: usize, stream: u64 },
+    ReportArrives { host: usize, report: Report },
+    ResendReport { tracker: usize, report: Report },
+    AnswerArrives { tracker: usize, start: u64, execution: ExecutionId, answer: CompleteReply },
     Detached { stream: u64 },
     Ended { tracker: usize, start: u64, execution: ExecutionId, interrupted: bool },
     JobContinues { tracker: usize, job: RunningJob },
@@ -93,6 +98,7 @@ pub(super) struct World {
     pub(super) cut_until: Vec<Ms>,
     pub(super) links: BTreeMap<u64, SessionStream>,
     pub(super) streams: u64,
+    pub(super) answers: Answers,
     pub(super) ignores_stop: BTreeSet<ExecutionId>,
     /// The number of active faults.
     pub(super) active_faults: usize,
@@ -152,6 +158,7 @@ impl World {
             cut_until: Vec::new(),
             links: BTreeMap::new(),
             streams: 0,
+            answers: Answers::default(),
             ignores_stop: BTreeSet::new(),
             active_faults: 0,
             pending_shutdowns: 0,
@@ -289,6 +296,7 @@ impl World {
         self.check_leaders()?;
         self.process_responses()?;
         self.collect_outboxes();
+        self.collect_answers();
         Ok(())
     }
 
@@ -392,6 +400,7 @@ impl World {
             SimEvent::Call { call } => self.call(call),
             SimEvent::CancelAt { job } => self.cancel(job),
             SimEvent::ToLeader { stream } => self.deliver_to_leader(stream),
+            SimEvent::ReportArrives { host, report } => self.report_arrives(host, report),
             SimEvent::Detached { stream } => self.detached(stream),
             SimEvent::TrackerWake { tracker } => {
                 self.after(TRACKER_WAKE_INTERVAL, SimEvent::TrackerWake { tracker });
@@ -401,6 +410,8 @@ impl World {
             }
             SimEvent::ToTracker { tracker, .. }
             | SimEvent::Lost { tracker, .. }
+            | SimEvent::ResendReport { tracker, .. }
+            | SimEvent::AnswerArrives { tracker, .. }
             | SimEvent::JobContinues { tracker, .. }
             | SimEvent::Ended { tracker, .. }
                 if self.is_frozen(tracker) =>
@@ -408,6 +419,10 @@ impl World {
                 self.backlogs[tracker].push(event);
             }
             SimEvent::ToTracker { tracker, stream } => self.deliver_to_tracker(tracker, stream)?,
+            SimEvent::ResendReport { report, .. } => self.resend_report(report),
+            SimEvent::AnswerArrives { tracker, start, execution, answer } => {
+                self.answer_arrives(tracker, start, execution, answer)?;
+            }
             SimEvent::Lost { tracker, stream } => {
                 if self.trackers[tracker].stream == Some(stream) {
                     self.trackers[tracker].lost(self.now);

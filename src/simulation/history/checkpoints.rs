@@ -1,8 +1,8 @@
 //! Checks the fencing of checkpoint calls and the deduplication of signals, and tracks which executions end in a wait.
 
-use raftsman_domain::{ExecutionId, RunId};
+use raftsman_domain::RunId;
 use raftsman_state_machine::Reply;
-use raftsman_state_machine::schema::checkpoint::Signal;
+use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, Signal, WriteCheckpoint};
 use raftsman_state_machine::schema::command::RequestKey;
 use raftsman_state_machine::schema::reply::Rejection;
 
@@ -10,7 +10,12 @@ use super::{CheckFailure, ExecutionEnd, History, RequestIdentity};
 use crate::coverage::RareEvent;
 
 impl History {
-    pub(super) fn checkpointed(&mut self, execution: ExecutionId, reply: &Reply) -> Result<(), CheckFailure> {
+    pub(super) fn checkpointed(
+        &mut self,
+        write: &WriteCheckpoint,
+        reply: &Reply,
+    ) -> Result<(), CheckFailure> {
+        let execution = write.execution;
         match (self.executions[&execution].end, reply) {
             (Some(_), Reply::Rejected(Rejection::UnknownExecution(_))) => {
                 self.count_event(RareEvent::FencedCheckpoints)
@@ -18,6 +23,10 @@ impl History {
             (None, Reply::Checkpointed(reply)) => {
                 self.resumable.insert(self.executions[&execution].run.job);
                 self.parking.extend(reply.park.then_some(execution));
+                if matches!(write.operation, CheckpointOperation::AtMostOnce) {
+                    self.executions.get_mut(&execution).expect("the execution is known").is_at_most_once =
+                        true;
+                }
             }
             (None, Reply::Rejected(Rejection::Checkpoint(_))) => {}
             (end, _) => {

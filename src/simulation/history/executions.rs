@@ -2,7 +2,9 @@
 //! dispatch was allowed.
 
 use raftsman_domain::{Action, ExecutionId, JobSpec, JobType, RunId, SessionId, Timestamp};
+use raftsman_state_machine::Effect;
 use raftsman_state_machine::schema::command::{Completion, ReclaimReason, TrackerOnline};
+use raftsman_state_machine::schema::level::Rule;
 use raftsman_state_machine::schema::reply::{CompleteReply, Push};
 
 use super::{CheckFailure, Execution, ExecutionEnd, History, processes};
@@ -24,9 +26,11 @@ impl History {
         }
         let known = self.sessions.entry(session).or_default();
         known.kinds = online.kinds.iter().cloned().collect();
-        known.handler_kinds = online.extension.handler_kinds.clone();
+        // The leader repeats a hello without its declarations.
+        known.handler_kinds.extend(online.extension.handler_kinds.iter().cloned());
+        known.continues_at_most_once |= online.extension.traits.continues_at_most_once;
         known.group = Some(online.node_group.clone());
-        (known.capacity, known.process) = (online.capacity, online.extension.process);
+        (known.capacity, known.process) = (online.capacity, known.process.max(online.extension.process));
     }
 
     pub(super) fn dispatched(&mut self, session: SessionId, push: &Push) -> Result<(), CheckFailure> {
@@ -70,9 +74,18 @@ impl History {
         self.current.insert(*run, *execution);
         self.executions_by_run.entry(*run).or_default().push(*execution);
         let (since, timeout, is_suspect) = (self.now, push.spec.run_timeout, processes::is_suspect(push));
-        let known = self
-            .executions
-            .insert(*execution, Execution { run: *run, session, is_suspect, since, timeout, end: None });
+        let (is_at_most_once, is_terminated) = (push.spec.extension.at_most_once, false);
+        let new = Execution {
+            run: *run,
+            session,
+            is_suspect,
+            is_at_most_once,
+            is_terminated,
+            since,
+            timeout,
+            end: None,
+        };
+        let known = self.executions.insert(*execution, new);
         known.map_or(Ok(()), |_| Err(format!("execution {execution} was dispatched twice")))
     }
 
@@ -197,6 +210,45 @@ impl History {
         match self.jobs.get(&run.job)?.as_slice() {
             [only] => Some(&only.spec),
             _ => None,
+        }
+    }
+
+    /// Whether the execution stays out of contact when its TaskTracker goes silent.
+    pub(super) fn outlasts_silence(&self, execution: ExecutionId) -> bool {
+        let known = &self.executions[&execution];
+        let newest = self.jobs.get(&known.run.job).and_then(|revisions| revisions.last());
+        // A cancel takes precedence over a termination, and only the effects show that a workflow has cancelled its child.
+        let is_stop_order =
+            |effect: &Effect| matches!(effect, Effect::Terminate { execution: it, .. } if *it == execution);
+        Rule::AtMostOnceOutlastsSilence.applies_at(self.level)
+            && self.sessions[&known.session].continues_at_most_once
+            && (known.is_at_most_once || newest.is_some_and(|it| it.spec.extension.at_most_once))
+            && !self.parking.contains(&execution)
+            && !(known.is_terminated && self.effects.iter().any(is_stop_order))
+    }
+
+    pub(super) fn on_terminated(&mut self, execution: ExecutionId) {
+        let Some(known) = self.executions.get_mut(&execution) else { return };
+        known.is_terminated = true;
+        if self.sessions[&known.session].is_offline {
+            self.reclaimed(execution, ReclaimReason::TrackerSilent);
+        }
+    }
+
+    /// Checks the answer to a result that a TaskTracker has received, after which it forgets the result.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn check_final_answer(
+        &self,
+        execution: ExecutionId,
+        answer: CompleteReply,
+    ) -> Result<(), CheckFailure> {
+        match (answer, self.executions.get(&execution).and_then(|known| known.end)) {
+            (CompleteReply::Accepted, Some(ExecutionEnd::Completed(_))) | (CompleteReply::Stale, Some(_)) => {
+                Ok(())
+            }
+            (_, end) => {
+                Err(format!("L3: the result of {execution} was answered {answer:?}, but its end is {end:?}"))
+            }
         }
     }
 

@@ -45,6 +45,9 @@ pub(super) struct Execution {
     pub(super) run: RunId,
     session: SessionId,
     is_suspect: bool,
+    /// By the option of its job at the dispatch, or by its own mark.
+    is_at_most_once: bool,
+    is_terminated: bool,
     /// The cluster time of the dispatch. The next field is the run timeout.
     pub(super) since: Timestamp,
     pub(super) timeout: Option<Millis>,
@@ -82,6 +85,7 @@ struct Session {
     handler_kinds: BTreeSet<Kind>,
     group: Option<NodeGroup>,
     is_offline: bool,
+    continues_at_most_once: bool,
     process: u64,
     /// When its latest suspected poison job began to hold back the process.
     holds_since: Option<Timestamp>,
@@ -89,6 +93,9 @@ struct Session {
 
 #[derive(Debug, Default)]
 pub(super) struct History {
+    level: u32,
+    /// The effects of the current entry.
+    effects: Vec<raftsman_state_machine::Effect>,
     /// The current cluster time.
     pub(super) now: Timestamp,
     /// The true time plus the small error that a majority of correct clocks can have.
@@ -165,6 +172,7 @@ impl History {
         self.index = applied.index;
         self.count_event(RareEvent::Entries);
         self.now = self.now.max(entry.at);
+        self.effects.clone_from(&applied.effects);
         if entry.at > self.true_time {
             return Err(format!(
                 "entry {} is from the future: {} at {}",
@@ -196,7 +204,11 @@ impl History {
                 self.cancelled_in_bulk(&cancel.jobs, reply)
             }
             (Command::Terminate(terminate), reply) if self.is_first(&terminate.request, reply)? => {
-                self.terminate(terminate.run, reply)
+                self.terminate(terminate.run, reply)?;
+                if let Reply::Terminating(execution) = reply {
+                    self.on_terminated(*execution);
+                }
+                Ok(())
             }
             (Command::Retry(retry), reply) if self.is_first(&retry.request, reply)? => {
                 if let Reply::Retried(run) = reply
@@ -207,7 +219,7 @@ impl History {
                 self.retried(&retry.target, reply)
             }
             (Command::Emit(emit), reply) => self.emitted(emit, reply),
-            (Command::Checkpoint(write), reply) => self.checkpointed(write.execution, reply),
+            (Command::Checkpoint(write), reply) => self.checkpointed(write, reply),
             (Command::Signal(signal), reply) => self.signalled(signal, reply),
             (
                 Command::Suspend(Suspend { operation: action, .. })
@@ -236,8 +248,16 @@ impl History {
                 };
                 self.sessions.entry(offline.session).or_default().is_offline = true;
                 for execution in self.executing_on(offline.session) {
-                    self.reclaimed(execution, reason);
+                    if offline.reason == OfflineReason::Silent && self.outlasts_silence(execution) {
+                        self.count_event(RareEvent::OutOfContact);
+                    } else {
+                        self.reclaimed(execution, reason);
+                    }
                 }
+                Ok(())
+            }
+            (Command::RaiseLevel(raise), reply) if !matches!(reply, Reply::Rejected(_)) => {
+                self.level = self.level.max(raise.to);
                 Ok(())
             }
             (Command::Dispatch(dispatch), Reply::Dispatched(dispatched)) => {

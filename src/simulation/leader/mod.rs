@@ -29,6 +29,7 @@ use crate::tracker_messages::{convert_hello, to_leader_message};
 
 const TIMEOUTS: DispatchConfig = DispatchConfig {
     reclaim_after: Duration::from_millis(RECLAIM_AFTER),
+    out_of_contact_max: Duration::from_millis(2 * RECLAIM_AFTER),
     terminate_grace: Duration::from_secs(1),
 };
 const STATS_EVERY: Millis = Millis::from_secs(60);

@@ -201,7 +201,7 @@ fn handle_duplicate_or_stale(
     }
     log_stale_result(change, result)?;
     if result.outcome.action == Action::ExecuteSuccess
-        && lost_executions::has_continued(change, result.run, result.execution)?
+        && lost_executions::record_late_success(change, result.run, result.execution)?
     {
         // A run that an operator has already retried or dismissed stays as it is.
         dismiss_run(change, result.run, Requester { by: None, reason: LATE_SUCCESS.to_owned() })?;

@@ -10,8 +10,9 @@ use raftsman_domain::ExecutionId;
 use crate::ReadRows;
 use crate::apply::common::idempotency;
 use crate::lifecycle::end::{self, Initiator, RunEnd};
+use crate::lifecycle::requeue;
 use crate::lifecycle::workflow::control;
-use crate::schema::command::Terminate;
+use crate::schema::command::{ReclaimReason, Terminate};
 use crate::schema::effect::Effect;
 use crate::schema::reply::{Rejection, Reply};
 use crate::schema::row::{ActiveRun, FinalState, LoggedOperation, Requester, StopReason, StoredReply};
@@ -58,6 +59,10 @@ fn stop_now(change: &mut Change<'_>, terminate: &Terminate) -> Result<Reply, Bas
         let why = Requester::of(&terminate.request, &terminate.reason);
         change.log_operation(run, LoggedOperation::Terminated(execution), why)?;
         control::store(change, run, ActiveRun { stop, ..ActiveRun::clone(&live) })?;
+        // No TaskTracker can receive the order.
+        if live.is_out_of_contact() {
+            requeue::reclaim(change, run, ReclaimReason::TrackerSilent)?;
+        }
         Ok(StoredReply::Terminating(execution))
     })
 }

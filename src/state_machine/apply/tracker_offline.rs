@@ -1,4 +1,4 @@
-//! Marks a TaskTracker as offline and reclaims its executions.
+//! Marks a TaskTracker as offline and reclaims its executions, except for at-most-once executions that it continues.
 
 use super::tracker_online;
 use crate::lifecycle::checkpoints::lost_executions;
@@ -18,8 +18,12 @@ pub(super) fn apply(change: &mut Change<'_>, offline: &TrackerOffline) -> Result
     let joined = Rule::TrackersRecordTheirArrival.applies_at(change.feature_level()).then(|| row.joined());
     let mut row = TrackerRow { state, since, ..TrackerRow::clone(&row) };
     row.extension.joined = joined;
+    let mut continuing = Vec::new();
     if offline.reason == OfflineReason::Silent && row.extension.traits.continues_at_most_once {
-        row.extension.lost_executions.extend(lost_executions::of_session(change, offline.session)?);
+        continuing = lost_executions::of_session(change, offline.session)?;
+        // An execution can be out of contact several times.
+        row.extension.lost_executions.retain(|lost| !continuing.contains(lost));
+        row.extension.lost_executions.extend(&continuing);
     }
     change.put_tracker(&group, &identity, row)?;
     tracker_online::write_event(
@@ -36,7 +40,8 @@ pub(super) fn apply(change: &mut Change<'_>, offline: &TrackerOffline) -> Result
     };
     let executions: Vec<_> = change.indexes().executions_of(offline.session).collect();
     for execution in executions {
-        if let Some((run, _)) = change.indexes().execution(execution) {
+        let Some((run, _)) = change.indexes().execution(execution) else { continue };
+        if !(continuing.contains(&(execution, run)) && lost_executions::keep_executing(change, run)?) {
             requeue::reclaim(change, run, reason)?;
         }
     }

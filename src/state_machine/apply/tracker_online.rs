@@ -1,8 +1,8 @@
 //! Registers a TaskTracker and assigns its session. A process that reconnects while it is still online keeps
 //! its session.
 //!
-//! When a TaskTracker restarts, the new session takes over the executions that its hello message lists. All
-//! other executions of the earlier process are lost and are reclaimed at once. Rejecting a second process
+//! When a TaskTracker restarts or returns, the new session takes over the executions that its hello message lists. All
+//! other executions of the earlier session are lost and are reclaimed at once. Rejecting a second process
 //! with an identity that is in use is left to the leader, which tracks the open streams.
 
 use std::sync::Arc;
@@ -63,6 +63,11 @@ pub(super) fn apply(change: &mut Change<'_>, online: &TrackerOnline) -> Result<R
         let (now, cutoff) = (change.now(), change.now() - change.limits().offline_kept);
         let earlier = old.secret_kinds().map(|(kind, ended)| (kind.clone(), Some(ended.unwrap_or(now))));
         extension.secret_kinds = earlier.filter(|(_, ended)| *ended >= Some(cutoff)).collect();
+    }
+    if !extension.lost_executions.is_empty()
+        && Rule::AtMostOnceOutlastsSilence.applies_at(change.feature_level())
+    {
+        extension.lost_executions.retain(|(id, _)| online.held_executions.contains(id));
     }
     if Rule::SecretKindsHidePayloads.applies_at(change.feature_level()) {
         extension.secret_kinds.extend(online.extension.secret_kinds.iter().map(|kind| (kind.clone(), None)));
@@ -148,6 +153,9 @@ fn take_over(
         let mut live = ActiveRun::clone(&live);
         if let ActiveState::Executing { session, .. } = &mut live.state {
             *session = new;
+        }
+        if live.extension.out_of_contact.is_some() {
+            live.extension.out_of_contact = None;
         }
         change.put_active(run, live)?;
     }

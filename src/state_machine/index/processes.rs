@@ -82,7 +82,7 @@ impl Indexes {
                 .any(|other| self.hold_by(other, now, limits).is_some())
     }
 
-    pub(crate) fn tracker_of(&self, session: SessionId) -> Option<&TrackerRow> {
+    pub fn tracker_of(&self, session: SessionId) -> Option<&TrackerRow> {
         let (group, identity) = self.session(session)?;
         self.trackers.get(group, identity)?.row.as_deref()
     }

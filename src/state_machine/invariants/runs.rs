@@ -100,9 +100,10 @@ pub(super) fn executing_runs_are_on_a_known_session(rows: &AllRows, violations: 
     for (run, active) in &rows.active {
         let ActiveState::Executing { execution, session, tracker, .. } = &active.state else { continue };
         let row = rows.trackers.get(&(active.node_group.clone(), tracker.clone()));
-        if !row.is_some_and(|row| row.is_online() && row.session == *session) {
+        if !row.is_some_and(|row| row.is_online() != active.is_out_of_contact() && row.session == *session) {
+            let state = if active.is_out_of_contact() { "offline" } else { "online" };
             let text =
-                format!("execution {execution} is on {tracker}, which has no online session {session}");
+                format!("execution {execution} is on {tracker}, which has no {state} session {session}");
             violations.push(Violation::Run(*run, text));
         }
     }

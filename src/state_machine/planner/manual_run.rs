@@ -2,6 +2,7 @@
 
 use raftsman_domain::{JobSpec, RunId, Timestamp, Warning, WarningCode};
 
+use super::lost_work::LostWork;
 use super::naming::{NamedSteps, Naming};
 use super::steps::{Earlier, StepPlanner};
 use super::{Plan, PlanEffect, Work, some_of};
@@ -145,6 +146,9 @@ pub(super) fn add_run(
         return add_new_work(change, plan, &spec, work);
     };
     let mut effect = other_runs(change, plan, (owner, &row), &spec, time)?;
+    let mut lost = LostWork::default();
+    lost.add_run(change, owner, &row)?;
+    lost.warn_if_executing(plan);
     if row.extension.outcome_unknown && live.extension.resumption.is_none() {
         warn_of_unknown_outcome(plan, &format!("run {owner}"));
     }

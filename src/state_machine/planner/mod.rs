@@ -8,6 +8,7 @@
 
 mod backfill;
 mod definition;
+mod lost_work;
 mod manual_run;
 mod naming;
 mod steps;
@@ -151,8 +152,14 @@ impl Plan {
         Plan { items: items.collect(), warnings: Vec::new() }
     }
 
-    /// Explains why the request must be confirmed, if it must.
+    /// Explains why the request is refused, if it is.
     pub fn unconfirmed_repeats(&self) -> Option<String> {
+        let is_final = |it: &&Warning| it.needs_confirmation && it.code == WarningCode::StillExecuting;
+        if let Some(warning) = self.warnings.iter().find(is_final) {
+            return Some(format!(
+                "nothing changed, because {warning}; wait for its result, or stop that TaskTracker first"
+            ));
+        }
         let reasons =
             Vec::from_iter(self.warnings.iter().filter(|it| it.needs_confirmation).map(ToString::to_string));
         let items = Vec::from_iter(self.items.iter().map(|(effect, work)| work.described(*effect)));

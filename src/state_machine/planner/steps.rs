@@ -2,6 +2,7 @@
 
 use raftsman_domain::{Children, JobSpec, RunId, Step, When, Workflow};
 
+use super::lost_work::LostWork;
 use super::{Plan, PlanEffect, Work};
 use crate::ReadRows;
 use crate::lifecycle::workflow::graph_edits::cleanup::Preceding;
@@ -162,11 +163,13 @@ impl<'a> StepPlanner<'a> {
         }
         if let Some((id, row)) = old.filter(|_| !step.only_waits()) {
             let children = self.unsuccessful_children(change, id, row)?;
-            if children.are_in_doubt {
+            children.lost.warn_if_executing(self.plan);
+            let has_late_success = children.lost.has_succeeded && step.when == When::Success;
+            if children.are_in_doubt && !has_late_success {
                 effect = PlanEffect::MayRepeat;
                 self.in_doubt.push(work.step.clone());
             }
-            if continued.is_none() && (row.succeeded > 0 || children.have_partial_work) {
+            if has_late_success || continued.is_none() && (row.succeeded > 0 || children.have_partial_work) {
                 effect = PlanEffect::Repeat;
                 self.repeated.extend((step.when == When::Success).then(|| work.step.clone()));
             }
@@ -190,6 +193,7 @@ impl<'a> StepPlanner<'a> {
                     found.are_in_doubt || rows.is_child_in_doubt(&child)?.unwrap_or(self.has_unknown_outcome);
                 found.have_partial_work =
                     found.have_partial_work || rows.child_has_partial_work(id, &child)?;
+                found.lost.add_child(change, id, &child, &mut self.children_left)?;
             }
         }
         Ok(found)
@@ -242,6 +246,7 @@ fn has_failure(change: &Change<'_>, run: RunId) -> Result<bool, BaseError> {
 struct UnsuccessfulChildren {
     are_in_doubt: bool,
     have_partial_work: bool,
+    lost: LostWork,
 }
 
 fn declared_children(step: &Step) -> u32 {

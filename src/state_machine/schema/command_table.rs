@@ -18,7 +18,7 @@ use super::command::{JobRef, RequestKey, RetryFrom, RetryTarget, RunRef, SetAlar
 use super::job_set::JobDefinition;
 use super::level::{
     AUDIT, BACKUPS, CHECKPOINTS, COMPOSITION, EXTENSIONS, FIRST, GATES, HEALTH, JOB_SETS, PURGE,
-    SCHEDULE_SETS, TOKENS, URL_JOBS, V0_1_3, V0_2_0, WORKFLOWS,
+    SCHEDULE_SETS, TOKENS, URL_JOBS, V0_1_3, V0_2_0, V0_3_0, WORKFLOWS,
 };
 use super::token::SetToken;
 use crate::Command;
@@ -362,7 +362,9 @@ impl Command {
 
 /// The feature level from which every node knows the alarm rule.
 fn level_of_rule(rule: AlarmRule) -> u32 {
-    if rule >= AlarmRule::OutboxUnreachable {
+    if rule >= AlarmRule::SplitBrain {
+        V0_3_0
+    } else if rule >= AlarmRule::OutboxUnreachable {
         V0_2_0
     } else if rule >= AlarmRule::SignalUnread {
         super::level::Rule::SignalsAreReported.level()

@@ -103,6 +103,8 @@ extension! {
         /// Whether a breaker holds the run back although it has begun. It then counts against its gate's total only while it is
         /// in progress.
         [tag 224, level 20] yields_permit: bool = false,
+        /// The execution whose TaskTracker has gone silent and has not returned.
+        [tag 230, level 21] out_of_contact: Option<ExecutionId> = None,
     }
 }
 
@@ -213,6 +215,8 @@ extension! {
         [tag 220, level 20] handler: Option<raftsman_domain::JobId> = None,
         /// See [`ActiveRunExtension::earlier_handlers`].
         [tag 221, level 20] earlier_handlers: Vec<raftsman_domain::JobId> = Vec::new(),
+        /// Whether the execution whose outcome was unknown has reported a success since.
+        [tag 230, level 21] succeeded_late: bool = false,
     }
 }
 
@@ -282,8 +286,8 @@ extension! {
         /// When an execution of another TaskTracker of its process was last reclaimed while this one had executions.
         [tag 122, level 19] neighbour_lost: Option<Timestamp> = None,
         [tag 190, level 20] traits: TrackerTraits = TrackerTraits::NONE,
-        /// The at-most-once executions that were reclaimed when it went silent, and that it may still be running. The next session
-        /// keeps those that its hello lists.
+        /// The at-most-once executions that it had when it went silent, and that it may still be running. A hello keeps those that
+        /// it lists.
         [tag 191, level 20] lost_executions: Vec<(ExecutionId, RunId)> = Vec::new(),
         /// The secret kinds of this identity. One that only an earlier process has declared has the time at which that one ended.
         [tag 200, level 20] secret_kinds: BTreeMap<Kind, Option<Timestamp>> = BTreeMap::new(),

@@ -200,6 +200,9 @@ pub enum Rule {
     KeptRunsHaveAllChildren,
     /// A trigger is rejected if the default of a step would replace one of its params.
     TriggerParamsReachSteps,
+    /// An at-most-once run stays executing when its TaskTracker goes silent. If it is reclaimed later, the tables show whether its
+    /// execution still runs or has succeeded.
+    AtMostOnceOutlastsSilence,
 }
 
 impl Rule {
@@ -211,7 +214,9 @@ impl Rule {
     /// The feature level that introduces the rule.
     pub const fn level(self) -> u32 {
         // The variants are in the order of their levels.
-        if self as u32 >= Rule::TrackersDeclareTraits as u32 {
+        if self as u32 >= Rule::AtMostOnceOutlastsSilence as u32 {
+            V0_3_0
+        } else if self as u32 >= Rule::TrackersDeclareTraits as u32 {
             V0_2_0
         } else if self as u32 >= Rule::SubmitsFollowCancelledJobs as u32 {
             V0_1_3

@@ -71,7 +71,7 @@ impl CoveredTimes {
         time: Timestamp,
         run: &HistoryRow,
     ) -> Result<(), BaseError> {
-        if run.final_state == FinalState::Succeeded {
+        if run.final_state == FinalState::Succeeded || run.extension.succeeded_late {
             self.succeeded.insert(time);
         } else if run.extension.outcome_unknown {
             self.in_doubt.insert(time);

@@ -35,7 +35,7 @@ use super::files;
 use super::node_file::{COPY, NAME as NODE, NodeFile};
 use super::types::NodeId;
 
-pub use super::node_file::Repair;
+pub use super::node_file::{Repair, Successor};
 pub use monitor::DiskMonitor;
 
 /// Node ids stay below this bound, so that JSON parsers that read numbers as floats do not lose precision.
@@ -163,13 +163,40 @@ impl DataDir {
         }
     }
 
-    /// Replaces the cluster id, which permanently detaches the node from its old cluster.
+    /// Replaces the cluster id, which permanently detaches the node from its old cluster. That becomes a predecessor.
     ///
     /// # Errors
     /// If node.json cannot be written.
     pub fn replace_cluster_id(&mut self, cluster_id: &str) -> Result<(), DataDirError> {
         let mut node = self.node.lock();
-        node.cluster_id = Some(cluster_id.to_owned());
+        let old = node.cluster_id.replace(cluster_id.to_owned());
+        node.predecessors.extend(old);
+        node.successor = None;
+        node.write(&self.path)
+    }
+
+    /// The ids of the clusters from which this one was recovered, oldest first.
+    pub fn predecessors(&self) -> Vec<String> {
+        self.node.lock().predecessors.clone()
+    }
+
+    /// # Errors
+    /// If node.json cannot be written.
+    pub fn set_predecessors(&mut self, predecessors: Vec<String>) -> Result<(), DataDirError> {
+        let mut node = self.node.lock();
+        node.predecessors = predecessors;
+        node.write(&self.path)
+    }
+
+    pub fn successor(&self) -> Option<Successor> {
+        self.node.lock().successor.clone()
+    }
+
+    /// # Errors
+    /// If node.json cannot be written.
+    pub fn set_successor(&mut self, successor: Successor) -> Result<(), DataDirError> {
+        let mut node = self.node.lock();
+        node.successor = Some(successor);
         node.write(&self.path)
     }
 
@@ -465,7 +492,14 @@ fn new_node(path: &Path) -> Result<NodeFile, DataDirError> {
         files::ignore_not_found(fs::remove_file(path.join(name))).map_err(io_error_at(path))?;
     }
     let node_id = fastrand::u64(1..NODE_ID_END).to_string();
-    Ok(NodeFile { format: FIRST, node_id, cluster_id: None, repair: None })
+    Ok(NodeFile {
+        format: FIRST,
+        node_id,
+        cluster_id: None,
+        repair: None,
+        predecessors: Vec::new(),
+        successor: None,
+    })
 }
 
 fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> DataDirError {

@@ -54,6 +54,7 @@ impl Session {
         match self.heartbeats.stop_working_at() {
             _ if self.draining.is_some() => Some("draining".into()),
             _ if self.drained => Some("drained by an operator".into()),
+            _ if self.is_leader_too_old => Some(super::LEADER_TOO_OLD.into()),
             None if self.session_id.is_empty() => Some(NOT_CONNECTED.into()),
             Some(at) if at <= now => Some(format!("no leader has acknowledged a heartbeat for {limit}")),
             _ if !self.unacknowledged.is_empty() && plus(self.results_waiting_since, limit) <= now => {

@@ -2,7 +2,7 @@
 //! returns effects. It has no sockets, tasks, clock or files, so any order of events can be tested.
 //!
 //! It maintains these invariants:
-//! - A push is accepted only from the highest term seen.
+//! - A push is accepted only from the highest term seen in the cluster.
 //! - An execution that is running, unacknowledged or recently finished is not started again.
 //! - A result is saved before its slot is freed, and kept until it is acknowledged.
 //! - A lost lease stops every execution that the cluster could give to another TaskTracker.
@@ -54,6 +54,13 @@ const STALL_TIMEOUT_MAX: Millis = Millis::from_secs(10);
 const LOG_BATCH_DELAY: Millis = Millis::new(100);
 /// The number of acknowledged executions that are remembered to detect duplicate pushes.
 const FINISHED_MAX: usize = 4096;
+/// The feature level of the oldest release whose leader may give this TaskTracker jobs.
+const LEADER_LEVEL_MIN: u32 = raftsman_domain::level::V0_3_0;
+const LEADER_TOO_OLD: &str = concat!(
+    "the leader is older than this TaskTracker (",
+    env!("CARGO_PKG_VERSION"),
+    "), which therefore takes no jobs; upgrade the JobTrackers first"
+);
 /// No new work is accepted while this many results are unacknowledged.
 const UNACKNOWLEDGED_MAX: usize = 10_000;
 
@@ -88,8 +95,12 @@ pub(super) struct Session {
     session_id: String,
     /// The number of streams opened so far.
     streams: u64,
-    /// The highest term seen.
+    /// The cluster of the last welcome.
+    cluster_id: String,
+    /// The highest term seen in that cluster.
     term: u64,
+    /// Whether the leader's release is older than this one needs. Running jobs continue, but no new ones start.
+    is_leader_too_old: bool,
     running: BTreeMap<u64, Running>,
     /// The times at which executions must be stopped or killed.
     timers: BTreeSet<(Millis, u64)>,
@@ -151,7 +162,9 @@ impl Session {
             phase: Phase::Detached,
             session_id: String::new(),
             streams: 0,
+            cluster_id: String::new(),
             term: 0,
+            is_leader_too_old: false,
             running: BTreeMap::new(),
             timers: BTreeSet::new(),
             highest_finished: unsent.last().copied().unwrap_or(0),
@@ -296,7 +309,8 @@ impl Session {
 
     /// Returns how many more executions could start now.
     fn free_slots(&self) -> u32 {
-        let takes_nothing = self.cut_off || self.draining.is_some() || self.paused.is_some();
+        let takes_nothing =
+            self.cut_off || self.draining.is_some() || self.paused.is_some() || self.is_leader_too_old;
         if takes_nothing || self.unacknowledged.len() >= UNACKNOWLEDGED_MAX {
             return 0;
         }
@@ -378,11 +392,18 @@ impl Session {
 
     fn on_welcome(&mut self, welcome: pb::Welcome, effects: &mut Vec<Effect>) {
         let Phase::Greeting { since } = self.phase else { return };
+        if !welcome.cluster_id.is_empty() && welcome.cluster_id != self.cluster_id {
+            self.change_cluster(welcome.cluster_id);
+        }
         if welcome.term < self.term {
             // The welcome comes from a deposed leader that has not noticed yet.
             return self.reopen(format!("term {} is stale", welcome.term), None, effects);
         }
         self.term = welcome.term;
+        let is_too_old = welcome.limits.as_ref().is_none_or(|limits| limits.leader_level < LEADER_LEVEL_MIN);
+        if !std::mem::replace(&mut self.is_leader_too_old, is_too_old) && is_too_old {
+            raftsman_log::error!("{LEADER_TOO_OLD}");
+        }
         if self.session_id.is_empty() {
             self.heartbeats.first_session(since);
         }
@@ -412,6 +433,20 @@ impl Session {
             if limits.biz_log_bytes_max > 0 {
                 effects.push(Effect::LimitLines(limits.biz_log_bytes_max.into()));
             }
+        }
+    }
+
+    /// The terms and execution ids of another cluster can be lower, or the same.
+    fn change_cluster(&mut self, cluster_id: String) {
+        if !std::mem::replace(&mut self.cluster_id, cluster_id).is_empty() {
+            raftsman_log::warn!(
+                cluster = self.cluster_id,
+                "the leader belongs to another cluster than the previous one"
+            );
+            (self.term, self.highest_finished) = (0, 0);
+            self.highest_started = self.running.keys().next_back().copied().unwrap_or(0);
+            self.finished.clear();
+            self.interrupted.clear();
         }
     }
 

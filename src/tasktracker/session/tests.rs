@@ -80,7 +80,7 @@ impl Scenario {
     }
 
     fn welcome(&mut self, term: u64) -> String {
-        let welcome = pb::Welcome { session_id: "1.0".into(), term, ..Default::default() };
+        let welcome = welcome(term);
         self.receive(FromCluster::Welcome(welcome))
     }
 
@@ -243,7 +243,7 @@ fn progress_message_is_cut_to_the_limit_of_the_cluster() {
     for (progress_message_bytes_max, expected) in [(0, ""), (4, "订"), (256, "订单 7")] {
         let mut scenario = Scenario::new(1);
         scenario.on(Event::Opened);
-        let limits = Some(pb::SessionLimits { progress_message_bytes_max, ..Default::default() });
+        let limits = Some(pb::SessionLimits { progress_message_bytes_max, ..limits() });
         scenario.receive(FromCluster::Welcome(pb::Welcome { term: 1, limits, ..Default::default() }));
         scenario.push(5, 1);
         let progress = |message: &str| {
@@ -689,7 +689,7 @@ fn backlog_is_sent_in_smaller_parts_while_streams_end_before_an_acknowledgement(
 fn late_acknowledgements_lead_to_renewals_that_extend_the_lease() {
     let mut scenario = Scenario { shows_renewals: true, ..Scenario::new(2) };
     scenario.on(Event::Opened);
-    let welcome = pb::Welcome { session_id: "1.0".into(), term: 1, ..Default::default() };
+    let welcome = welcome(1);
     assert_eq!(scenario.receive(FromCluster::Welcome(welcome)), "pull 2");
     scenario.push(1, 1);
     assert_eq!(scenario.advance_to(2_500), "1000: renew 1.0; 2000: renew 1.0");
@@ -705,7 +705,7 @@ fn stored_origin_is_sent_as_the_latest_welcome_allows() {
     scenario.session.unacknowledged.get_mut(&e(3)).unwrap().error_origin = Some(origin);
     for (bytes_max, expected) in [(8, Some("src/订")), (0, None), (256, Some("src/订单.rs"))] {
         scenario.on(Event::Opened);
-        let limits = Some(pb::SessionLimits { error_origin_bytes_max: bytes_max, ..Default::default() });
+        let limits = Some(pb::SessionLimits { error_origin_bytes_max: bytes_max, ..limits() });
         let welcome = pb::Welcome { session_id: "1.0".into(), limits, ..Default::default() };
         let mut effects = Vec::new();
         scenario.session.on(Event::Received(FromCluster::Welcome(welcome)), Millis::ZERO, &mut effects);
@@ -716,4 +716,37 @@ fn stored_origin_is_sent_as_the_latest_welcome_allows() {
         });
         assert_eq!(sent.unwrap().as_ref().map(|origin| origin.file.as_str()), expected);
     }
+}
+
+fn limits() -> pb::SessionLimits {
+    pb::SessionLimits { leader_level: LEADER_LEVEL_MIN, ..Default::default() }
+}
+
+fn welcome(term: u64) -> pb::Welcome {
+    pb::Welcome { session_id: "1.0".into(), term, limits: Some(limits()), ..Default::default() }
+}
+
+#[test]
+fn terms_are_compared_only_within_a_cluster() {
+    let mut scenario = Scenario::new(2);
+    for (cluster, term, is_accepted) in
+        [("volume", 3, true), ("empty", 900, true), ("volume", 4, true), ("volume", 3, false)]
+    {
+        scenario.on(Event::Opened);
+        scenario.receive(FromCluster::Welcome(pb::Welcome { cluster_id: cluster.into(), ..welcome(term) }));
+        assert_eq!(scenario.session.is_attached(), is_accepted, "term {term} of {cluster}");
+    }
+}
+
+#[test]
+fn no_job_is_taken_from_a_leader_that_is_too_old() {
+    let mut scenario = Scenario::new(2);
+    scenario.on(Event::Opened);
+    let old = pb::Welcome { limits: Some(pb::SessionLimits::default()), ..welcome(1) };
+    assert_eq!(scenario.receive(FromCluster::Welcome(old)), "pull 0");
+    scenario.push(1, 1);
+    assert!(scenario.session.running.is_empty());
+    assert_eq!(scenario.session.why_not_ready(Millis::new(scenario.now)).as_deref(), Some(LEADER_TOO_OLD));
+    scenario.on(Event::Opened);
+    assert_eq!(scenario.welcome(2), "pull 2");
 }

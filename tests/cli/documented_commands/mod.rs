@@ -11,6 +11,7 @@ mod on_call;
 mod pages;
 mod rules;
 mod sandbox;
+mod sites;
 mod three_nodes;
 mod walkthrough;
 

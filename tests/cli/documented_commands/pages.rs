@@ -25,6 +25,9 @@ const FIRST_HOST: &str = "10.0.0.1";
 /// The page whose commands need the Debian package. `make test-package` runs all of them.
 const PACKAGE_PAGE: &str = "docs/getting-started/one-server.md";
 
+/// The page whose commands need a cluster in two sites, and so have their own test.
+pub(super) const SITES_PAGE: &str = "docs/operations/sites.md";
+
 /// The command that `make dev ONCE=1` runs.
 const DEV_ONCE: &str = "raftsman dev --once";
 
@@ -34,8 +37,9 @@ const APPLICATIONS: [&str; 3] = ["django-shop", "spring-shop", "xxl-job-handlers
 /// Returns the commands of all pages that are not walkthroughs, starting with the README.
 pub(super) fn commands() -> Vec<DocumentedCommand> {
     let mut found = Vec::new();
-    let is_tested_elsewhere =
-        |page: &str, text: &str| page == PACKAGE_PAGE || text.contains(DEV_IN_BACKGROUND);
+    let is_tested_elsewhere = |page: &str, text: &str| {
+        [PACKAGE_PAGE, SITES_PAGE].contains(&page) || text.contains(DEV_IN_BACKGROUND)
+    };
     for (page, text) in read_pages().iter().filter(|(page, text)| !is_tested_elsewhere(page, text)) {
         for block in blocks(text).iter().filter(|block| !block.text.contains(FIRST_HOST)) {
             found.extend(commands_in(page, block));

@@ -22,6 +22,7 @@ const SETUP: &[(&str, &str)] = &[
     ("raftsman snapshot restore", "rm -rf /var/lib/raftsman; raftsman snapshot save raftsman.snapshot"),
     ("raftsman tls cert create n4", "raftsman tls ca create"),
     ("raftsman cluster recover", STOPPED_NODE),
+    ("raftsman cluster reinstate", STOPPED_NODE),
     ("raftsman doctor --data-dir", STOPPED_NODE),
     ("raftsman apply", JOB_FILE),
     ("raftsman diff", JOB_FILE),
@@ -140,6 +141,8 @@ const _: () = assert!(SKIPPED.len() <= 10, "too many skipped commands; document 
 const EXIT_CODES: &[(&str, i32)] = &[
     // No database is running. `make test-outbox` moves a real claim.
     ("raftsman outbox claim", 1),
+    // The node has not stopped because of a recovery. The test of the page on sites reinstates one.
+    ("raftsman cluster reinstate", 6),
     // The samples deliberately contain rows that cannot be imported.
     ("raftsman import lts examples/", 1),
     ("raftsman import xxl-job", 1),

@@ -2,6 +2,6 @@
 
 mod blocked_log;
 mod commands;
-mod fixture;
+pub(crate) mod fixture;
 mod lost_majority;
 mod members;

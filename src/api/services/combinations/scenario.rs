@@ -22,7 +22,7 @@ pub(super) struct Scenario {
     pub(super) operator: Operator,
     pub(super) ledger: Ledger,
     pub(super) last_response: Response,
-    worker: Worker,
+    pub(super) worker: Worker,
     pub(super) obligation: Option<Obligation>,
     pub(super) waivers: Waivers,
     first_steps: Vec<String>,

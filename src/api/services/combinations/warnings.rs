@@ -26,8 +26,15 @@ type Example = (Code, [Response; 2]);
 
 #[test]
 fn every_warning_appears_only_with_its_cause() {
-    let examples =
-        [about_runs(), about_substitutes(), about_changes(), about_backfills(), about_advice()].concat();
+    let examples = [
+        about_runs(),
+        about_substitutes(),
+        about_changes(),
+        about_backfills(),
+        about_advice(),
+        about_executions(),
+    ]
+    .concat();
     let wrong = Vec::from_iter(examples.iter().filter(|(code, [with, without])| {
         !with.warns_of(&[*code])
             || !without.error.is_empty()
@@ -79,6 +86,32 @@ fn about_substitutes() -> Vec<Example> {
             [Drain, fail].map(|end| after(&hourly(), &[&before[..], &[end, last]].concat())),
         )
     }))
+}
+
+/// Retries a run, with or without a confirmation, after its worker has returned with or without the execution.
+fn retry_after_silence(still_runs: bool, mode: Mode, allow_repeat: bool) -> Response {
+    let mut scenario =
+        played(NEWEST, Source::Code, &Definition { at_most_once: true, ..Definition::default() }, &[]);
+    scenario.worker.outlast_silence(&scenario.cluster, still_runs);
+    let call = scenario.operator.prepare(&scenario.cluster, RetryRun(0, Continue)).unwrap();
+    let Request::Retry(retry) = call.request else { panic!("the request is no retry") };
+    block_on(Request::Retry(pb::RetryRequest { allow_repeat, ..retry }).send(&scenario.cluster, mode))
+}
+
+fn about_executions() -> Vec<Example> {
+    vec![(
+        Code::StillExecuting,
+        [true, false].map(|still_runs| retry_after_silence(still_runs, Mode::DryRun, false)),
+    )]
+}
+
+#[test]
+fn no_flag_starts_a_retry_beside_its_execution() {
+    for allow_repeat in [false, true] {
+        let response = retry_after_silence(true, Mode::Real, allow_repeat);
+        assert!(!response.is_accepted && response.error.contains("is still executing"), "{response:?}");
+        assert!(retry_after_silence(false, Mode::Real, allow_repeat).is_accepted);
+    }
 }
 
 fn about_runs() -> Vec<Example> {

@@ -4,7 +4,9 @@ use std::fmt;
 
 use raftsman_domain::{Action, Millis, Outcome, RunId, SessionId, Timestamp};
 use raftsman_state_machine::schema::checkpoint::{CheckpointOperation, WriteCheckpoint};
-use raftsman_state_machine::schema::command::{Complete, Completion, Dispatch, TrackerOnline};
+use raftsman_state_machine::schema::command::{
+    Complete, Completion, Dispatch, OfflineReason, Reclaim, ReclaimReason, TrackerOffline, TrackerOnline,
+};
 use raftsman_state_machine::schema::reply::Push;
 use raftsman_state_machine::{Command, ReadRows, Reply};
 
@@ -103,6 +105,31 @@ impl Worker {
             let (push, entry) = self.executions.remove(0);
             self.complete(cluster, &push, Entry { ending, ..entry });
         }
+    }
+
+    /// Loses contact with the cluster for too long, and returns with or without the executions.
+    pub(super) fn outlast_silence(&mut self, cluster: &Cluster, still_runs: bool) {
+        self.start(cluster);
+        let executions = Vec::from_iter(self.executions.drain(..).map(|(push, _)| push.execution));
+        let (node_group, identity) = (NODE_GROUPS[0].parse().unwrap(), "worker".parse().unwrap());
+        let row = cluster.query(|tables| tables.tracker(&node_group, &identity)).unwrap();
+        let mut online = TrackerOnline {
+            node_group,
+            identity,
+            incarnation: row.incarnation,
+            capacity: SLOTS,
+            kinds: Vec::new(),
+            held_executions: if still_runs { executions.clone() } else { Vec::new() },
+            extension: Default::default(),
+            labels: None,
+        };
+        online.extension.traits.continues_at_most_once = true;
+        cluster.apply(vec![
+            Command::TrackerOnline(online.clone()),
+            Command::TrackerOffline(TrackerOffline { session: row.session, reason: OfflineReason::Silent }),
+            Command::Reclaim(Reclaim { executions, reason: ReclaimReason::TrackerSilent }),
+            Command::TrackerOnline(online),
+        ]);
     }
 
     /// Works until nothing is due before the next hour. The execution at the position `failing` fails in all attempts.

@@ -141,6 +141,7 @@ fn active_run(id: RunId, active: &ActiveRun) -> pb::Run {
         reclaims: active.reclaims,
         attempts,
         stop_requested: active.stop.is_some(),
+        out_of_contact: active.is_out_of_contact(),
         manual: active.manual,
         parked: active.parked().map(|wait| pb::Parked {
             name: wait.name.clone(),
@@ -189,6 +190,7 @@ fn ended_run(id: RunId, row: &HistoryRow) -> pb::Run {
         dismissed: row.extension.dismissed,
         parks: row.extension.parks,
         outcome_unknown: row.extension.outcome_unknown,
+        succeeded_late: row.extension.succeeded_late,
         failure_handler_job_id: row.extension.handler.map(|job| job.to_string()).unwrap_or_default(),
         error_origin: row.extension.error_origin.as_deref().map(pb::ErrorOrigin::from),
         ..pb::Run::default()

@@ -258,6 +258,10 @@ fn active_phrase(active: &ActiveRun) -> String {
         },
         ActiveState::Ready { since } => format!("has been ready to start since {since}"),
         ActiveState::Suspended { .. } => "is suspended".to_owned(),
+        ActiveState::Executing { tracker, since, .. } if active.is_out_of_contact() => format!(
+            "started on {tracker} at {since}, which is out of contact; it is at most once, so the cluster waits for its result \
+             for up to scheduler.out_of_contact_max"
+        ),
         ActiveState::Executing { tracker, since, .. } => {
             format!("has been running on {tracker} since {since}")
         }

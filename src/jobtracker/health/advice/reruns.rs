@@ -213,11 +213,13 @@ impl Health<'_> {
     /// Returns the steps with an unknown outcome, provided that a retry which skips them is safe.
     fn skippable_steps(&self, run: RunId) -> Result<Vec<String>, BaseError> {
         let has_no_other_risk = |plan: &Plan| {
-            plan.warnings.len() == 1 && plan.warnings[0].code == WarningCode::RepeatsUnknownOutcome
+            // A step whose lost execution has succeeded since is a repeat.
+            let codes = [WarningCode::RepeatsUnknownOutcome, WarningCode::RepeatsSuccess];
+            plan.warnings.len() == 1 && codes.contains(&plan.warnings[0].code)
         };
         let retry = self.plan_retry(run, StepChoices::default())?;
         let mut in_doubt = retry.filter(has_no_other_risk).unwrap_or_default().items;
-        in_doubt.retain(|(effect, _)| *effect == PlanEffect::MayRepeat);
+        in_doubt.retain(|(effect, _)| matches!(effect, PlanEffect::MayRepeat | PlanEffect::Repeat));
         // A retry can only skip a whole top-level step, which would drop the other work in it.
         if in_doubt.iter().any(|(_, work)| work.step.is_empty() || work.step.contains('/') || work.count != 1)
         {

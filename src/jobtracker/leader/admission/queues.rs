@@ -102,7 +102,11 @@ impl<O> CommandQueues<O> {
     }
 
     pub(crate) fn push(&mut self, queue: AdmissionQueue, command: Command, origin: O) {
-        let envelope = Envelope::from(command);
+        self.push_again(queue, command.into(), origin);
+    }
+
+    /// Queues a command that an entry has taken but not used.
+    pub(crate) fn push_again(&mut self, queue: AdmissionQueue, envelope: Envelope, origin: O) {
         self.push_weighed(queue, weight(&envelope), envelope, origin);
     }
 

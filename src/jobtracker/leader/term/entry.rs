@@ -42,7 +42,7 @@ impl LeaderState {
             self.release_samples();
         }
         let jobs_max = self.isolation.jobs_max(now);
-        let mut taken = self.take_commands(jobs_max, jobs_max.is_none());
+        let mut taken = self.take_commands(at, jobs_max, jobs_max.is_none());
         if !self.ticking && self.next_due.is_some_and(|due| due <= at) {
             self.ticking = true;
             taken.push((Command::Tick.into(), Origin::Tick));
@@ -54,7 +54,7 @@ impl LeaderState {
         taken.extend(self.dispatches(now, jobs_max));
         // Without a next entry, a throttled submission would wait for ever.
         if taken.is_empty() && jobs_max.is_some() && self.entries_in_flight == 0 {
-            taken = self.take_commands(jobs_max, true);
+            taken = self.take_commands(at, jobs_max, true);
             expected = self.predict_ready(now, at, &taken);
             taken.extend(self.dispatches(now, jobs_max));
         }
@@ -75,7 +75,12 @@ impl LeaderState {
     }
 
     /// Takes queued commands. `jobs_max` is the limit that isolates node groups from each other.
-    fn take_commands(&mut self, jobs_max: Option<u32>, fills_empty_entry: bool) -> Vec<(Envelope, Origin)> {
+    fn take_commands(
+        &mut self,
+        at: Timestamp,
+        jobs_max: Option<u32>,
+        fills_empty_entry: bool,
+    ) -> Vec<(Envelope, Origin)> {
         let (roster, machine) = (self.dispatcher.roster(), &self.machine);
         // Throttling submissions gains their own group nothing if none of its runs can start.
         let has_backlog = |group: &NodeGroup| {
@@ -85,11 +90,13 @@ impl LeaderState {
                 indexes.unblocked_runs(group) > 0 && !indexes.is_paused(group)
             }
         };
-        self.queues.take_entry(Pacing {
+        let mut taken = self.queues.take_entry(Pacing {
             applies_to: |group: &NodeGroup| jobs_max.is_some() || has_backlog(group),
             jobs_per_entry: submits_per_entry(jobs_max),
             fills_empty_entry,
-        })
+        });
+        self.hold_for_plans(at, &mut taken);
+        taken
     }
 
     fn record_activity(&mut self, now: Instant, taken: &[(Envelope, Origin)]) {

@@ -56,7 +56,7 @@ impl LeaderState {
         match self.admission(now, &pending.hello)? {
             Admission::Admit => {
                 self.identities.in_flight.insert(claim(&pending.hello, pending.hello.start, pending.stream));
-                self.propose_online(pending);
+                self.propose_online(pending)?;
             }
             Admission::Wait => {
                 self.identities.waiting.insert(pending.stream, pending);

@@ -11,13 +11,14 @@ mod delivery;
 mod entry;
 mod feedback;
 mod identities;
+mod lost_executions;
+mod overdue_plans;
 mod process_holds;
 mod proposal;
 mod quarantine;
 mod quarantine_stalls;
 mod sessions;
 mod stats_collector;
-mod traits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,7 +32,7 @@ use raftsman_fault_injection::failpoint::failpoint;
 use raftsman_state_machine::schema::command::{OfflineReason, Plan, Reclaim, ReclaimReason};
 use raftsman_state_machine::schema::limits::PLAN_JOBS_MAX;
 use raftsman_state_machine::schema::reply::Rejection;
-use raftsman_state_machine::{Applied, BaseError, Command, Effect, ProcessHold, Reply};
+use raftsman_state_machine::{Applied, BaseError, Command, Effect, Envelope, ProcessHold, Reply};
 use raftsman_storage::MachineLock;
 
 use self::quarantine_stalls::QuarantineStalls;
@@ -44,6 +45,7 @@ use cleanup_schedule::CleanupSchedule;
 use delivery::Deliveries;
 use feedback::FeedbackDelivery;
 use identities::Identities;
+use lost_executions::OutOfContact;
 use proposal::{Origin, PendingSession};
 use sessions::{OpenStream, send};
 use stats_collector::StatsCollector;
@@ -89,10 +91,13 @@ pub struct LeaderState {
     needs_plan: bool,
     /// Whether a plan is being computed or has not been applied yet.
     planning: bool,
+    /// The requests that wait for a plan.
+    awaiting_plans: Vec<(Envelope, Origin)>,
     /// The sessions for which `TrackerOffline` has been proposed.
     ending: BTreeSet<SessionId>,
     /// The sessions that the tables show as stopping once the queued commands are applied.
     stopping: BTreeSet<SessionId>,
+    out_of_contact: OutOfContact,
     deliveries: Deliveries,
     feedback: FeedbackDelivery,
     cleanup: CleanupSchedule,
@@ -137,8 +142,10 @@ impl LeaderState {
             burst_pacing,
             needs_plan: true,
             planning: false,
+            awaiting_plans: Vec::new(),
             ending: BTreeSet::new(),
             stopping: BTreeSet::new(),
+            out_of_contact: OutOfContact::recover(timeouts, &machine.read(), now),
             deliveries: Deliveries::default(),
             feedback: FeedbackDelivery::new(now),
             cleanup: CleanupSchedule::new(now),
@@ -211,6 +218,7 @@ impl LeaderState {
     /// Handles a gap in the loop that was so long that the process must have been suspended.
     pub(super) fn on_process_resumed(&mut self, now: Instant) {
         self.dispatcher.step(now, Event::LeaderResumed);
+        self.out_of_contact.allow_reconnects(now);
         self.feedback.on_process_resumed(now);
     }
 
@@ -219,6 +227,7 @@ impl LeaderState {
         for intent in self.dispatcher.step(now, Event::Tick) {
             match intent {
                 Intent::Offline { session } if !self.ending.contains(&session) => {
+                    self.return_drained_executions(session, &BTreeSet::new());
                     self.propose_offline(session, OfflineReason::Silent);
                 }
                 Intent::Terminate { session, execution, .. } => {
@@ -238,6 +247,7 @@ impl LeaderState {
                 Intent::Offline { .. } | Intent::Dispatch { .. } => {}
             }
         }
+        self.reclaim_overdue_executions(now);
         self.limit_quarantine_stalls(now);
         self.retry_waiting_hellos(now);
         self.fail_timed_out_feedback(now);
@@ -304,6 +314,7 @@ impl LeaderState {
         result: Result<Applied, ProposalOutcome>,
     ) -> Result<(), BaseError> {
         self.entries_in_flight -= 1;
+        self.release_held_requests();
         for (group, kind, count) in &proposed.expected {
             self.expected.remove(group, kind, *count);
         }
@@ -404,7 +415,8 @@ impl LeaderState {
             (Origin::Offline { session, reason }, _) => {
                 failpoint("leader::before_redispatch");
                 if reason == OfflineReason::Silent {
-                    raftsman_log::warn!(%session, "TaskTracker heartbeat timed out; its executions were reclaimed");
+                    raftsman_log::warn!(%session, "TaskTracker heartbeat timed out; it is offline");
+                    self.out_of_contact.on_offline(now, session);
                 }
                 self.ending.remove(&session);
                 self.end_session(now, session);
@@ -484,6 +496,7 @@ impl LeaderState {
     /// to find the next leader.
     pub fn end(mut self, now: Instant) {
         self.release_samples();
+        self.release_held_requests();
         let waiting: Vec<Origin> = self.queues.drain().map(|(_, origin)| origin).collect();
         self.handle_failed_entry(now, waiting, true);
         let waiting = self.identities.waiting.into_values().map(|pending| pending.outbox);

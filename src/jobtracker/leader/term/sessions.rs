@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use raftsman_dispatch::recovery::{executions_of, is_stopped};
 use raftsman_dispatch::{Attachment, Event};
-use raftsman_domain::{AcceptedKinds, ExecutionId, Millis, RunId, SessionId, TrackerTraits};
+use raftsman_domain::{AcceptedKinds, ExecutionId, Millis, SessionId, TrackerTraits};
 use raftsman_fault_injection::failpoint::failpoint;
 use raftsman_state_machine::schema::command::{
     BizLog, Complete, Completion, ExecutionLines, OfflineReason, Reclaim, ReclaimReason, Return, Stats,
@@ -46,8 +46,6 @@ pub(super) struct OpenStream {
     pub(super) outbox: Outbox,
     /// The at-most-once executions that were pushed on this stream, and that no heartbeat has listed yet.
     pub(super) unconfirmed: BTreeSet<ExecutionId>,
-    /// The at-most-once executions that the TaskTracker still runs although they were reclaimed.
-    pub(super) continuing: Vec<(ExecutionId, RunId)>,
 }
 
 /// A message with more bytes of results is split into several commands: replicas reject a command above 16 MiB.
@@ -55,8 +53,18 @@ const COMPLETE_BYTES_MAX: usize = 2 << 20;
 
 impl LeaderState {
     /// Proposes the command that opens or resumes a session.
-    pub(super) fn propose_online(&mut self, pending: PendingSession) {
+    pub(super) fn propose_online(&mut self, pending: PendingSession) -> Result<(), BaseError> {
         let hello = &pending.hello;
+        let mut held: BTreeSet<ExecutionId> = hello.running.union(&hello.unacknowledged).copied().collect();
+        let previous = self.machine.read().tables().tracker(&hello.node_group, &hello.identity)?;
+        match previous {
+            // A delayed poll can be older than an execution that is out of contact. `attach` asks about those that it lacks.
+            Some(row) if row.incarnation == hello.start => {
+                held.extend(row.extension.lost_executions.iter().map(|(execution, _)| *execution));
+            }
+            Some(row) => self.return_drained_executions(row.session, &held),
+            None => {}
+        }
         let extension = OnlineExtension {
             process: hello.process,
             traits: hello.traits,
@@ -69,12 +77,13 @@ impl LeaderState {
             incarnation: hello.start,
             capacity: hello.capacity,
             kinds: hello.kinds.iter().cloned().collect(),
-            held_executions: hello.running.union(&hello.unacknowledged).copied().collect(),
+            held_executions: held.into_iter().collect(),
             extension,
             labels: (!hello.labels.is_empty()).then(|| hello.labels.clone()),
         };
         let command = Command::TrackerOnline(online);
         self.queues.push(AdmissionQueue::Completion, command, Origin::Hello(Box::new(pending)));
+        Ok(())
     }
 
     pub(super) fn handle_tracker_message(
@@ -109,7 +118,7 @@ impl LeaderState {
             FromTracker::BizLogs(lines) => self.queue_biz_logs(session, lines, permit),
             FromTracker::Heartbeat { sequence, running } => {
                 self.confirm_deliveries(session, &running);
-                self.stop_unwanted_executions(session, &running)?;
+                self.check_lost_executions(session, &running)?;
                 if sequence.is_multiple_of(RECONCILE_EVERY) {
                     self.reconcile(session, &running)?;
                 }
@@ -137,7 +146,7 @@ impl LeaderState {
                 self.mark_dirty_group_of(session);
                 self.propose_stopping(TrackerStopping { session, stopping: true });
             }
-            FromTracker::Resize(capacity) => self.resize(session, capacity)?,
+            FromTracker::Resize(capacity) => self.repeat_hello(session, capacity, |_| true),
             FromTracker::Samples(samples) => self.queue_samples(session, samples, permit),
             FromTracker::Left { highest_started } => self.leave(now, session, highest_started),
         }
@@ -156,33 +165,37 @@ impl LeaderState {
         }
     }
 
-    /// Applies a concurrency change that the TaskTracker requested, as if its hello had specified the new
-    /// value.
-    fn resize(&mut self, session: SessionId, capacity: u32) -> Result<(), BaseError> {
-        let machine = Arc::clone(&self.machine);
-        let machine = machine.read();
-        let Some((node_group, identity)) = machine.tables().indexes().session(session).cloned() else {
-            return Ok(());
+    /// Registers a session again, as if its hello had this concurrency and listed only the lost executions that it still runs.
+    pub(super) fn repeat_hello(
+        &mut self,
+        session: SessionId,
+        capacity: u32,
+        is_running: impl Fn(&ExecutionId) -> bool,
+    ) {
+        let machine = self.machine.read();
+        let indexes = machine.tables().indexes();
+        let (Some((node_group, identity)), Some(row)) =
+            (indexes.session(session), indexes.tracker_of(session))
+        else {
+            return;
         };
-        let Some(row) = machine.tables().tracker(&node_group, &identity)? else { return Ok(()) };
-        if row.is_online() && row.session == session {
-            let (incarnation, kinds) = (row.incarnation, row.kinds.clone());
-            let override_messages = machine.tables().indexes().executions_of(session).collect();
-            let labels = machine.tables().indexes().tracker_labels(&node_group, &identity).cloned();
-            let online = TrackerOnline {
-                node_group,
-                identity,
-                incarnation,
-                capacity,
-                kinds,
-                held_executions: override_messages,
-                extension: OnlineExtension::default(),
-                labels: labels.filter(|labels| !labels.is_empty()),
-            };
-            let command = Command::TrackerOnline(online);
-            self.queues.push(AdmissionQueue::Completion, command, Origin::Internal);
+        // After the end of the session, the command would open another one.
+        if !row.is_online() || self.ending.contains(&session) {
+            return;
         }
-        Ok(())
+        let lost = row.extension.lost_executions.iter().map(|(execution, _)| *execution).filter(is_running);
+        let held: BTreeSet<ExecutionId> = indexes.executions_of(session).chain(lost).collect();
+        let online = TrackerOnline {
+            node_group: node_group.clone(),
+            identity: identity.clone(),
+            incarnation: row.incarnation,
+            capacity,
+            kinds: row.kinds.clone(),
+            held_executions: held.into_iter().collect(),
+            extension: OnlineExtension::default(),
+            labels: indexes.tracker_labels(node_group, identity).filter(|labels| !labels.is_empty()).cloned(),
+        };
+        self.queues.push(AdmissionQueue::Completion, Command::TrackerOnline(online), Origin::Internal);
     }
 
     /// Returns the executions that belong to a different TaskTracker, which this session must not affect.
@@ -384,7 +397,7 @@ impl LeaderState {
             traits = row.extension.traits;
             for &(execution, run) in &row.extension.lost_executions {
                 if hello.running.contains(&execution) && machine.tables().may_continue(run, execution)? {
-                    continuing.push((execution, run));
+                    continuing.push(execution);
                 }
             }
             // A welcome resets earlier overrides, so only the active ones need to be sent.
@@ -404,7 +417,7 @@ impl LeaderState {
                 Some((run, holder)) if holder == session => is_stopped(&machine, run)?
                     .then(|| machine.tables().stop_reason(run, *execution))
                     .transpose()?,
-                None if continuing.iter().any(|(id, _)| id == execution) => None,
+                None if continuing.contains(execution) => None,
                 Some(_) | None => Some("reclaimed".to_owned()),
             };
             if let Some(reason) = reason {
@@ -448,7 +461,6 @@ impl LeaderState {
                 stream_number: hello.stream_number,
                 outbox,
                 unconfirmed: BTreeSet::new(),
-                continuing,
             },
         );
         self.by_stream.insert(stream, session);

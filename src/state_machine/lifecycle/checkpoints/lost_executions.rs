@@ -1,12 +1,14 @@
 //! At-most-once executions that outlive the session of their TaskTracker.
 //!
-//! Their runs become DEAD with an unknown outcome, but nobody else will do the work, so stopping them would only make that outcome
-//! worse. The TaskTracker's row remembers them. They continue after it reconnects, and a late success settles the run.
+//! Nobody else will do their work, so they continue. Their runs are out of contact until the TaskTracker returns or the leader
+//! reclaims them, which ends them with an unknown outcome. The TaskTracker's row remembers the executions even then, so that they
+//! get no stop order when it reconnects, and a late success settles the run.
 
 use raftsman_domain::{ExecutionId, RunId, SessionId};
 
 use super::at_most_once;
-use crate::schema::row::{FinalState, HistoryRow};
+use crate::schema::level::Rule;
+use crate::schema::row::{ActiveRun, AttemptEnd, FinalState, HistoryRow, StopReason};
 use crate::tables::base_store::BaseError;
 use crate::tables::row_reader::Rows;
 use crate::tables::transaction::Change;
@@ -29,16 +31,53 @@ pub(crate) fn of_session(
     Ok(lost)
 }
 
-/// Whether the run is DEAD because this execution was lost, and its TaskTracker has let it continue.
-pub(crate) fn has_continued(
-    change: &Change<'_>,
+/// Marks the run of such an execution as out of contact. Returns false if it must be reclaimed instead.
+pub(crate) fn keep_executing(change: &mut Change<'_>, run: RunId) -> Result<bool, BaseError> {
+    if !Rule::AtMostOnceOutlastsSilence.applies_at(change.feature_level()) {
+        return Ok(false);
+    }
+    let Some(live) = change.active_run(run)? else { return Ok(false) };
+    // An execution that has begun a wait does no further work.
+    if live.stop == Some(StopReason::Terminate) || live.extension.wait.is_some() {
+        return Ok(false);
+    }
+    let mut live = ActiveRun::clone(&live);
+    live.extension.out_of_contact = live.execution().map(|(execution, _)| execution);
+    change.put_active(run, live)?;
+    Ok(true)
+}
+
+/// Handles the success of an execution that has been reclaimed. Returns whether it settles a DEAD run.
+pub(crate) fn record_late_success(
+    change: &mut Change<'_>,
     run: RunId,
     execution: ExecutionId,
 ) -> Result<bool, BaseError> {
     let (Some(row), Some(job)) = (change.history_row(run)?, change.job(run.job)?) else { return Ok(false) };
-    let (true, Some(attempt)) = (died_with(&row, execution), row.attempts.last()) else { return Ok(false) };
-    let tracker = change.tracker(&job.spec.node_group, &attempt.tracker)?;
-    Ok(tracker.is_some_and(|tracker| tracker.extension.lost_executions.contains(&(execution, run))))
+    let Some(attempt) = row.attempts.last().filter(|it| it.execution == execution) else { return Ok(false) };
+    let Some(tracker) = change.tracker(&job.spec.node_group, &attempt.tracker)? else { return Ok(false) };
+    let is_dead = row.final_state == FinalState::Dead;
+    if !Rule::AtMostOnceOutlastsSilence.applies_at(change.feature_level()) {
+        return Ok(is_dead && tracker.extension.lost_executions.contains(&(execution, run)));
+    }
+    // A TaskTracker without the trait can report a success for work that a stop has cut short.
+    if !(tracker.extension.traits.continues_at_most_once
+        && row.extension.outcome_unknown
+        && matches!(attempt.end, AttemptEnd::Reclaimed(_)))
+    {
+        return Ok(false);
+    }
+    let mut new = HistoryRow::clone(&row);
+    new.extension.succeeded_late = true;
+    change.update_history(run, row, new)?;
+    Ok(is_dead)
+}
+
+impl ActiveRun {
+    /// Whether the run is executing on a TaskTracker that is offline.
+    pub fn is_out_of_contact(&self) -> bool {
+        self.execution().is_some_and(|(execution, _)| self.extension.out_of_contact == Some(execution))
+    }
 }
 
 impl Rows<'_> {

@@ -409,6 +409,13 @@ fn purge_offline_trackers(change: &mut Change<'_>) -> Result<(), BaseError> {
     let cutoff = change.now() - change.limits().offline_kept;
     let old: Vec<_> = change.indexes().offline_before(cutoff).take(EXPIRE_MAX).cloned().collect();
     for (_, group, identity) in old {
+        // Its runs that are out of contact need the row.
+        if change
+            .tracker(&group, &identity)?
+            .is_some_and(|row| change.indexes().executing_on(row.session) > 0)
+        {
+            continue;
+        }
         let labels = Key::TrackerLabels(group.clone(), identity.clone());
         if change.feature_level() >= WORKFLOWS && change.has(&labels)? {
             change.delete(labels)?;

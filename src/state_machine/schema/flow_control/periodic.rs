@@ -74,6 +74,14 @@ impl PeriodicRow {
         }
     }
 
+    /// Whether a cron job that is not suspended may have occurrences up to `time` that its plan lacks.
+    pub fn is_plan_behind(&self, time: Timestamp) -> bool {
+        matches!(self.recurrence, Recurrence::Planned { .. })
+            && !self.suspended
+            && !self.extension.on_demand
+            && !self.is_planned_beyond(time)
+    }
+
     /// Whether the plan of a cron job covers every occurrence until `time`.
     pub(crate) fn is_planned_beyond(&self, time: Timestamp) -> bool {
         let Recurrence::Planned { ended, .. } = self.recurrence else { return false };

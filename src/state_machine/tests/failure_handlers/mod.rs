@@ -9,6 +9,7 @@ use raftsman_domain::{
 };
 
 use super::helpers::{cancel, group, operation, plain_job, terminate, update};
+use super::lost_executions::reclaim;
 use crate::fixture::Fixture;
 use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{RequestKey, Submit, TrackerOnline, Trigger};
@@ -32,6 +33,10 @@ fn changed(edit: impl FnOnce(&mut JobSpec)) -> JobSpec {
     let mut spec = job();
     edit(&mut spec);
     spec
+}
+
+fn out_of_contact() -> (Fixture, crate::schema::reply::Push) {
+    super::lost_executions::out_of_contact(job())
 }
 
 fn with_retry(spec: &mut JobSpec) {
@@ -276,27 +281,16 @@ fn success_of_a_retry_cancels_the_waiting_handlers_of_all_its_predecessors() {
 }
 
 #[test]
+fn run_that_is_out_of_contact_gets_no_handler_if_it_succeeds() {
+    let (mut it, push) = out_of_contact();
+    it.complete(&push, Action::ExecuteSuccess);
+    assert_eq!((it.final_state(push.run), it.handlers().len()), (FinalState::Succeeded, 0));
+}
+
+#[test]
 fn late_success_of_a_lost_execution_cancels_its_handler() {
-    let mut it = Fixture::with_tracker();
-    let mut extension = crate::schema::extension::OnlineExtension::default();
-    extension.traits.continues_at_most_once = true;
-    let (node_group, identity) = (group(), Identity::new("w").unwrap());
-    let (kinds, held_executions) = (Vec::new(), Vec::new());
-    let online = TrackerOnline {
-        node_group,
-        identity,
-        incarnation: 7,
-        capacity: 1,
-        kinds,
-        held_executions,
-        extension,
-        labels: None,
-    };
-    it.run(Command::TrackerOnline(online));
-    it.submit(changed(|job| job.extension.at_most_once = true));
-    let push = it.only_push();
-    let reason = crate::schema::command::OfflineReason::Silent;
-    it.run(Command::TrackerOffline(crate::schema::command::TrackerOffline { session: it.session(), reason }));
+    let (mut it, push) = out_of_contact();
+    reclaim(&mut it, &push);
     it.complete(&push, Action::ExecuteSuccess);
     assert_eq!(it.final_state(it.handlers()[0].0), FinalState::Cancelled);
 }

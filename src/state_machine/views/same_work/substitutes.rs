@@ -23,6 +23,10 @@ impl Rows<'_> {
 
     /// Returns the result of the run's last execution, if it arrived after the run had ended.
     pub fn late_result(&self, run: RunId, row: &HistoryRow) -> Result<Option<Action>, BaseError> {
+        // The job log may not last as long as the run.
+        if row.extension.succeeded_late {
+            return Ok(Some(Action::ExecuteSuccess));
+        }
         let last = row.attempts.last().map(|attempt| attempt.execution);
         let mut earliest = None;
         for line in self.stored_lines(run, Order::Newest, None) {

@@ -119,8 +119,8 @@ fn explanations_name_the_wait_and_what_the_run_has_stored() {
         Plain OutcomeUnknown
           outcome_unknown: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done or still runs on its worker; retry the run only if neither, and otherwise settle it with `raftsman job dismiss 3.0/0 --reason <your finding>`]
         Step OutcomeUnknown
-          outcome_unknown: step work failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done or still runs on its worker, and keep --skip for each step that did it in `raftsman job retry 3.0/0 --skip work --if-safe --reason <your finding>`]
-          step_failed: it failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done or still runs on its worker, and keep --skip for each step that did it in `raftsman job retry 3.0/0 --skip work --if-safe --reason <your finding>`]
+          outcome_unknown: step work failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done or still runs on its worker; retry the run only if neither, and otherwise settle it with `raftsman job dismiss 3.0/0 --reason <your finding>`]
+          step_failed: it failed: job 3.3 is dead: the outcome is unknown: the run is at most once, and its execution was lost [check whether the work was done or still runs on its worker; retry the run only if neither, and otherwise settle it with `raftsman job dismiss 3.0/0 --reason <your finding>`]
     "#]].assert_eq(&text);
 }
 

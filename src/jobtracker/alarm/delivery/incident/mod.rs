@@ -50,6 +50,7 @@ impl Role {
             AlarmRule::JobTrackerDown
             | AlarmRule::ClockSkew
             | AlarmRule::NoLeader
+            | AlarmRule::SplitBrain
             | AlarmRule::DiskLow
             | AlarmRule::OpenFiles
             | AlarmRule::Memory
