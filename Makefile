@@ -45,7 +45,7 @@ unexport MAKEFLAGS
 .PHONY: proto docs package release
 .PHONY: test-sdk test-console bench check-sdks check-console check-faults check-packages
 .PHONY: test-released test-released-sdks test-upgrade test-slow jepsen-clusters jepsen-simulated jepsen-coverage failpoints test-damage
-.PHONY: test-outbox test-outbox-faults test-http-calls fuzz-http test-monitoring test-package test-containers rehearse test-git test-examples
+.PHONY: test-balancer test-outbox test-outbox-faults test-http-calls fuzz-http test-monitoring test-package test-containers rehearse test-git test-examples
 .PHONY: simulation liveness long combinations soak fuzz planted celery-upstream advisories check-targets
 .PHONY: dist clippy runner debug-binary jst fault-binaries simulation-binary
 .DEFAULT_GOAL := help
@@ -132,7 +132,7 @@ bench: ## run a benchmark of benches/README.md, or list them (NAME=, ARGS=, BINA
 ##@ Long checks (all need root; BINARY= tests that binary instead of the one of `make build`)
 
 check-sdks: $(if $(BINARY),,build) ## the SDKs, Celery, Django, Spring and LTS
-	$(LONG_CHECK) test-sdk test-released-sdks
+	$(LONG_CHECK) test-sdk test-released-sdks test-balancer
 
 check-console: $(if $(BINARY),,build) ## the console, the HTTP API behind it, and the dashboard
 	$(LONG_CHECK) test-console fuzz-http test-monitoring
@@ -160,6 +160,9 @@ test-released: $(if $(BINARY),,build) ## open the data of all releases, and run 
 
 test-released-sdks: $(if $(BINARY),,build) ## run the Rust SDK and the Celery worker of the previous release (BINARY=)
 	$(TEST_UPGRADE) rust-released celery-released
+
+test-balancer: $(if $(BINARY),,build) setup ## take workers of all SDKs and Celery through leader pauses behind nginx (BINARY=, PAUSES=30, SEED=)
+	scripts/test/test-balancer.sh $(or $(BINARY),$(RAFTSMAN)) --seed $(SEED) $(if $(PAUSES),--pauses $(PAUSES))
 
 test-upgrade: $(if $(BINARY),,build) jst ## upgrade a busy cluster from the previous release, and roll it back; needs root (BINARY=)
 	scripts/test/setup-faults.sh
