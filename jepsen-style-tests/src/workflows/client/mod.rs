@@ -124,7 +124,10 @@ impl WorkflowClient {
         case.runs.push(self.wait_for_end(run_id.clone()).await?);
         if matches!(case.plan, Plan::Dag(_) | Plan::Program(_)) && case.runs[0].state == "DEAD" {
             let idempotency = idempotency(format!("{}-retry", case.task));
-            let request = pb::RetryRequest { run_id, idempotency, ..Default::default() };
+            // A lost execution may report a success after its run has ended, and a retry must then confirm the repeat. While
+            // a TaskTracker still reports that execution, the retry is rejected and sent again.
+            let allow_repeat = matches!(&case.plan, Plan::Program(program) if program.protected.is_some());
+            let request = pb::RetryRequest { run_id, idempotency, allow_repeat, ..Default::default() };
             let retry = |channel: Channel, request| async move {
                 JobServiceClient::new(channel).retry(request).await
             };
