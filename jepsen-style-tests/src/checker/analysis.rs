@@ -129,6 +129,13 @@ impl Analysis<'_> {
         })
     }
 
+    /// Estimates the monotonic time of a log entry from its cluster time.
+    pub(crate) fn time_of(&self, index: u64) -> Option<u64> {
+        let at = self.log.entries.get(&index)?.at?;
+        let since_start = i128::from(at.0) * 1_000_000 - self.evidence.started_wall_ns()?;
+        u64::try_from(i128::from(self.evidence.info.started_ns) + since_start).ok()
+    }
+
     /// Formats `t` as seconds since the start of the test run.
     pub(crate) fn when(&self, t: u64) -> String {
         super::values::seconds(t, self.evidence.info.started_ns)

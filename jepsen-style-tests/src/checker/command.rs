@@ -44,6 +44,8 @@ pub(crate) enum Command {
     },
     TrackerOffline {
         session: Id,
+        #[serde(default)]
+        reason: String,
     },
     /// Affects only sticky keys and broadcasts, which the model does not have.
     TrackerStopping {},

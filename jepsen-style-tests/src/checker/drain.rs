@@ -71,7 +71,7 @@ fn check_deploy(analysis: &Analysis<'_>, finding: &mut Finding, deploy: &Deploy)
         events.iter().all(|exec| exec.ev == ExecEvent::Begin || exec.t >= deploy.requested_ns)
     });
     let execution_of = |id: &Id| analysis.trace.by_id.get(id).map(|i| &analysis.trace.executions[*i]);
-    if attempts.keys().filter_map(execution_of).any(|execution| is_poison(analysis, execution)) {
+    if attempts.keys().filter_map(execution_of).any(|execution| has_kind(analysis, execution, "poison")) {
         return finding.count("deploys with a poison job", 1);
     }
     finding.checked(1);
@@ -102,6 +102,11 @@ fn check_deploy(analysis: &Analysis<'_>, finding: &mut Finding, deploy: &Deploy)
             continue;
         };
         finding.checked(1);
+        // A process may exit while a runner that ignores its interrupt still runs.
+        if analysis.trace.returned_by_leader.contains(id) && !has_kind(analysis, execution, "stubborn") {
+            finding.violation(format!("{name} left it to the leader to return {id} of {}", execution.run));
+            continue;
+        }
         match outcome(deploy, execution, events) {
             Ok(label) => finding.count(label, 1),
             Err(problem) => finding.violation(format!("{name} {problem}: {id} of {}", execution.run)),
@@ -146,9 +151,9 @@ fn can_disturb(fault: &FaultWindow, deploy: &Deploy) -> bool {
     overlaps && !is_harmless && fault.outcome != FaultOutcome::Skipped
 }
 
-fn is_poison(analysis: &Analysis<'_>, execution: &Execution) -> bool {
+fn has_kind(analysis: &Analysis<'_>, execution: &Execution, kind: &str) -> bool {
     let job = analysis.trace.jobs.get(&execution.run.job);
-    job.is_some_and(|job| job.revisions.iter().any(|(.., spec)| spec.kind == "poison"))
+    job.is_some_and(|job| job.revisions.iter().any(|(.., spec)| spec.kind == kind))
 }
 
 fn was_stopped_by_client(analysis: &Analysis<'_>, execution: &Execution) -> bool {

@@ -5,13 +5,16 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::history::format::{AppliedEntry, Effect, Event, Exec, Fault, ReceivedFeedback, RunInfo, Save};
+use crate::history::format::{
+    Answer, AppliedEntry, Effect, Event, Exec, Fault, ReceivedFeedback, RunInfo, Save,
+};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Evidence {
     pub(crate) info: RunInfo,
     pub(crate) history: Vec<Event>,
     pub(crate) execs: Vec<Exec>,
+    pub(crate) answers: Vec<Answer>,
     pub(crate) effects: Vec<Effect>,
     pub(crate) feedback: Vec<ReceivedFeedback>,
     pub(crate) faults: Vec<Fault>,

@@ -17,7 +17,7 @@ pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for execution in &analysis.trace.executions {
         let Some((index, End::Reclaimed)) = execution.ended else { continue };
-        let Some(t) = time_of(analysis, index) else { continue };
+        let Some(t) = analysis.time_of(index) else { continue };
         finding.checked(1);
         finding.count("reclaimed", 1);
         if is_cancelled_before_delivery(analysis, execution) {
@@ -37,7 +37,7 @@ pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
         for execution in held {
             finding.checked(1);
             finding.count("held by a paused TaskTracker", 1);
-            let ended = execution.ended.and_then(|(index, _)| time_of(analysis, index));
+            let ended = execution.ended.and_then(|(index, _)| analysis.time_of(index));
             if ended.is_none_or(|ended| ended > pause.from + RECLAIM_DEADLINE_NS) {
                 finding.violation(format!(
                     "{} held run {} (execution {}) while paused from {} to {}, and the run was not \
@@ -59,13 +59,6 @@ pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
 fn is_cancelled_before_delivery(analysis: &Analysis<'_>, execution: &Execution) -> bool {
     analysis.observations_of(execution.id).next().is_none()
         && analysis.trace.cancels.iter().any(|cancel| cancel.executing.contains(&execution.id))
-}
-
-/// Estimates the monotonic time of a log entry from its cluster time.
-fn time_of(analysis: &Analysis<'_>, index: u64) -> Option<u64> {
-    let at = analysis.log.entries.get(&index)?.at?;
-    let since_start = i128::from(at.0) * 1_000_000 - analysis.evidence.started_wall_ns()?;
-    u64::try_from(i128::from(analysis.evidence.info.started_ns) + since_start).ok()
 }
 
 /// Returns whether the fault paused a TaskTracker beyond the reclaim deadline, with no other fault during the

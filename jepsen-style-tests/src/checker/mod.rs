@@ -20,6 +20,7 @@ mod failure_detection;
 mod fairness;
 mod feedback;
 mod fenced_effects;
+mod final_answers;
 mod finding;
 mod idempotency;
 mod interrupt_delivery;
@@ -43,6 +44,7 @@ mod result_delivery;
 mod self_tests;
 mod start_times;
 mod strict_serializability;
+mod stuck_executions;
 mod suspend;
 mod trace;
 mod values;
@@ -135,6 +137,12 @@ pub(crate) const RULES: &[Rule] = &[
         evaluate: fail_store::evaluate,
     },
     Rule {
+        id: "F3",
+        name: "final answers",
+        guarantee: "a result that a JobTracker calls accepted or stale has that reply in the log",
+        evaluate: final_answers::evaluate,
+    },
+    Rule {
         id: "C1",
         name: "cancel in the log",
         guarantee: "no run of a job is dispatched after the job is cancelled",
@@ -199,6 +207,12 @@ pub(crate) const RULES: &[Rule] = &[
         name: "drain",
         guarantee: "a draining TaskTracker takes no new jobs, finishes or returns its own, and exits",
         evaluate: drain::evaluate,
+    },
+    Rule {
+        id: "L7",
+        name: "no stuck executions",
+        guarantee: "no run stays EXECUTING on a TaskTracker that lacks its execution",
+        evaluate: stuck_executions::evaluate,
     },
     Rule {
         id: "K1",

@@ -25,7 +25,7 @@ pub(super) fn evaluate(analysis: &Analysis<'_>) -> Finding {
     // A disconnected TaskTracker returns the executions that it stopped, even if they have just finished.
     for (_, logged) in analysis.log.commands() {
         if let Command::Return { executions, .. } = &logged.command {
-            reported.extend(executions);
+            reported.extend(executions.iter().filter(|id| !analysis.trace.returned_by_leader.contains(id)));
         }
     }
     let complete = analysis.log.gaps().is_empty() && analysis.trace.unknown_replies == 0;

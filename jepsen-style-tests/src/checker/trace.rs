@@ -30,6 +30,10 @@ pub(crate) struct Trace {
     pub(crate) level_17_from: Option<u64>,
     /// The number of commands whose reply is unknown.
     pub(crate) unknown_replies: usize,
+    /// The interrupted executions that the leader returned, because it lost their TaskTracker during a drain.
+    pub(crate) returned_by_leader: BTreeSet<Id>,
+    /// The executions that the previous command returned as started.
+    just_returned: Vec<Id>,
     executing: BTreeMap<Id, usize>,
     current: BTreeMap<(String, String), Id>,
     /// The requests that were applied.
@@ -61,7 +65,7 @@ pub(crate) enum End {
     Completed(Action),
     /// The TaskTracker returned the execution without starting it.
     Returned,
-    /// The TaskTracker started the execution, then stopped and returned it.
+    /// The TaskTracker started the execution, then stopped and returned it, or was lost during its drain.
     Interrupted,
     /// The execution was reclaimed, individually or because its session ended.
     Reclaimed,
@@ -182,6 +186,7 @@ impl Trace {
     }
 
     fn step(&mut self, index: u64, now: i64, command: &Command, reply: &Reply) {
+        let just_returned = std::mem::take(&mut self.just_returned);
         match (command, reply) {
             (Command::Submit { jobs, .. }, Reply::Submitted(results)) => {
                 for (spec, result) in jobs.iter().zip(results) {
@@ -233,10 +238,16 @@ impl Trace {
                 self.trackers.insert(*session, names);
                 let old = self.current.insert((node_group.clone(), identity.clone()), *session);
                 if let Some(old) = old.filter(|old| old != session) {
+                    self.attribute_to_leader(&just_returned, old);
                     self.end_session(index, old, Some((*session, holds)));
                 }
             }
-            (Command::TrackerOffline { session }, Reply::Done {}) => self.end_session(index, *session, None),
+            (Command::TrackerOffline { session, reason }, Reply::Done {}) => {
+                if reason != "left" {
+                    self.attribute_to_leader(&just_returned, *session);
+                }
+                self.end_session(index, *session, None);
+            }
             (Command::Dispatch { .. }, Reply::Dispatched { session, pushes }) => {
                 for push in pushes {
                     let in_session = self.executing.values();
@@ -263,6 +274,9 @@ impl Trace {
                 }
             }
             (Command::Return { executions, began }, Reply::Done {}) => {
+                if *began {
+                    self.just_returned.clone_from(executions);
+                }
                 for id in executions {
                     self.end(index, *id, if *began { End::Interrupted } else { End::Returned });
                 }
@@ -350,6 +364,12 @@ impl Trace {
         let Some(i) = self.executing.remove(&id) else { return false };
         self.executions[i].ended = Some((index, how));
         true
+    }
+
+    /// A return does not name its proposer. That of the leader directly precedes the loss of the session.
+    fn attribute_to_leader(&mut self, just_returned: &[Id], lost: Id) {
+        let was_lost = |id: &&Id| self.by_id.get(id).is_some_and(|i| self.executions[*i].session == lost);
+        self.returned_by_leader.extend(just_returned.iter().filter(was_lost));
     }
 
     fn end_session(&mut self, index: u64, session: Id, successor: Option<(Id, &[Id])>) {

@@ -144,6 +144,12 @@ impl Access {
         Ok(fs::remove_dir_all(fresh)?)
     }
 
+    /// Returns the CA file and a host's certificate and key, if the setup has them.
+    pub(crate) fn tls_files(&self, host: &str) -> Option<[PathBuf; 3]> {
+        let [certificate, key] = certificate_files(host).map(|file| self.dir.join(file));
+        (self.setup == Setup::Production).then(|| [self.ca_file(), certificate, key])
+    }
+
     /// Stores the admin token of a new cluster, and creates the other tokens for these node groups.
     ///
     /// # Errors

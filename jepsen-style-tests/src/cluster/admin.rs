@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb::leadership_service_client::LeadershipServiceClient;
 use raftsman::protocol::pb::node_service_client::NodeServiceClient;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -133,6 +134,33 @@ impl AdminClient {
             );
             sleep(Duration::from_millis(50)).await;
         }
+    }
+
+    /// Waits until another JobTracker leads. It subscribes to a follower, because a status waits for every member.
+    ///
+    /// # Errors
+    /// If that does not happen within `time_limit`.
+    pub(crate) async fn await_successor(
+        &self,
+        leader: &JobTracker,
+        time_limit: Duration,
+    ) -> anyhow::Result<()> {
+        let follower =
+            self.nodes.iter().find(|node| node.name != leader.name).expect("a cluster has several nodes");
+        let subscribe = || async {
+            let mut client = LeadershipServiceClient::new(self.channel(&follower.name));
+            let mut views = client.subscribe(pb::SubscribeRequest {}).await?.into_inner();
+            while let Some(view) = views.message().await? {
+                if let Some(pb::subscribe_response::Leadership::Available(available)) = view.leadership
+                    && available.leader.is_some_and(|successor| successor.name != leader.name)
+                {
+                    return Ok(());
+                }
+            }
+            anyhow::bail!("{} ended the subscription", follower.name)
+        };
+        let replaced = timeout(time_limit, repeat_until_ok(time_limit, subscribe)).await;
+        replaced.with_context(|| format!("no node replaced {} within {time_limit:?}", leader.name))?
     }
 
     /// Waits until this many TaskTrackers are online. Python and Java need seconds to start on a busy host.

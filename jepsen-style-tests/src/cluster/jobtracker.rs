@@ -82,6 +82,8 @@ pub(crate) struct Options {
     pub(crate) groups: [&'static str; TRACKERS.len()],
     /// Whether additional JobTrackers join the cluster temporarily.
     pub(crate) has_guests: bool,
+    /// Whether the Python and Java programs reach the JobTrackers through a load balancer.
+    pub(crate) has_balancer: bool,
     /// The number of JobTrackers, without guests.
     pub(crate) nodes: usize,
     pub(crate) delays_syncs: bool,

@@ -100,10 +100,11 @@ impl Programs {
         let (interpreter, arguments) = match language {
             Language::Rust => return,
             Language::Python => {
-                spec.env.push(("PYTHONPATH".into(), format!("{PACKAGE}/../sdk/python/src")));
+                // It comes first, so that `--env` can select the SDK of a release.
+                spec.env.insert(0, ("PYTHONPATH".into(), format!("{PACKAGE}/../sdk/python/src")));
                 // Without cached bytecode, every restart would compile the SDK again.
                 spec.env.push(("PYTHONDONTWRITEBYTECODE".into(), String::new()));
-                ("python3", vec![format!("{PACKAGE}/programs/python/{script}")])
+                ("python3", vec![python_program(script)])
             }
             Language::Java => {
                 let arguments = JVM_OPTIONS.into_iter().chain(["-cp", &self.java_class_path, class]);
@@ -113,4 +114,9 @@ impl Programs {
         spec.program = PathBuf::from(interpreter);
         spec.args.splice(..1, arguments);
     }
+}
+
+/// Returns the path of a file in `programs/python`.
+pub(crate) fn python_program(name: &str) -> String {
+    format!("{PACKAGE}/programs/python/{name}")
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub(crate) mod admin;
+pub(crate) mod balancer;
 pub(crate) mod binary_info;
 pub(crate) mod fault_injection;
 pub(crate) mod fenced_store;

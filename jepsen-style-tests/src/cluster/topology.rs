@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use crate::clients::submitter::Submitter;
 use crate::cluster::access::{Access, Role, Route, Setup};
 use crate::cluster::admin::AdminClient;
+use crate::cluster::balancer::{self, Balancer};
 use crate::cluster::jobtracker::{JobTracker, Options, Releases};
 use crate::cluster::language::Language;
 use crate::cluster::tasktracker::{Identity, Tracker, TrackerEnvironment};
@@ -43,6 +44,8 @@ pub(crate) struct Cluster {
     /// The plain setup has no name server.
     pub(crate) name_server: Option<NameServer>,
     pub(crate) access: Arc<Access>,
+    /// Present if the test run has the nemesis `balancer`.
+    pub(crate) balancer: Option<Balancer>,
     pub(crate) nodes: Vec<Arc<JobTracker>>,
     /// The temporary members, if the test run changes the membership.
     pub(crate) guests: Vec<Arc<JobTracker>>,
@@ -78,7 +81,10 @@ impl Cluster {
         let (members, unused) = NODES.split_at(options.nodes);
         let guests: &[&str] = if options.has_guests { &unused[..GUESTS] } else { &[] };
         let names = members.iter().copied().chain(TRACKERS).chain([TWIN]).chain(CLIENTS);
-        let names: Vec<&str> = names.chain(guests.iter().copied()).collect();
+        let names: Vec<&str> = names
+            .chain(guests.iter().copied())
+            .chain(options.has_balancer.then_some(balancer::HOST))
+            .collect();
         let network = Network::build(sandbox, &names).await?;
         let name_server = match options.setup {
             Setup::Production => Some(NameServer::start(Arc::clone(&network), sandbox.dir()).await?),
@@ -109,9 +115,17 @@ impl Cluster {
             programs: &options.programs,
             seed: options.seed,
         };
+        let balancer = if options.has_balancer { Some(Balancer::start(&environment).await?) } else { None };
+        let environment_of = |language| match &balancer {
+            Some(balancer) if language != Language::Rust => {
+                TrackerEnvironment { addresses: balancer.address.clone(), ..environment.clone() }
+            }
+            _ => environment.clone(),
+        };
         let (mut trackers, mut twins) = (Vec::new(), Vec::new());
         for (index, (name, group)) in TRACKERS.into_iter().zip(options.groups).enumerate() {
             let identity = Identity { group, name, language: options.programs.language_of(index) };
+            let environment = environment_of(identity.language);
             trackers.push(Arc::new(Tracker::make(network.host(name).clone(), identity, &environment).await?));
             let host = Host { name: format!("{name}b"), ..network.host(TWIN).clone() };
             twins.push(Tracker::make(host, identity, &environment).await?);
@@ -119,7 +133,11 @@ impl Cluster {
         let mut sdk_clients = Vec::new();
         for (name, language) in CLIENTS.into_iter().zip(CLIENT_LANGUAGES) {
             if options.programs.languages().contains(&language) {
-                sdk_clients.push(Submitter::in_language(language, network.host(name).clone(), &environment)?);
+                sdk_clients.push(Submitter::in_language(
+                    language,
+                    network.host(name).clone(),
+                    &environment_of(language),
+                )?);
             }
         }
         let submitters = CLIENTS.iter().map(|name| Submitter::make(network.host(name).clone(), &environment));
@@ -135,6 +153,7 @@ impl Cluster {
             network,
             name_server,
             access,
+            balancer,
             nodes,
             guests,
             trackers,

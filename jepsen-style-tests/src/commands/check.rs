@@ -148,6 +148,7 @@ fn load(dir: &Path) -> anyhow::Result<Evidence> {
     let mut unreadable = Vec::new();
     let mut history: Vec<Event> = lines(&dir.join("history.jsonl"), IfMissing::Error, &mut unreadable);
     let execs = lines(&dir.join("exec.jsonl"), IfMissing::Empty, &mut unreadable);
+    let answers = lines(&dir.join("answers.jsonl"), IfMissing::Empty, &mut unreadable);
     let effects = lines(&dir.join("effects.jsonl"), IfMissing::Empty, &mut unreadable);
     let feedback = lines(&dir.join("heard.jsonl"), IfMissing::Empty, &mut unreadable);
     let faults = lines(&dir.join("nemesis.jsonl"), IfMissing::Empty, &mut unreadable);
@@ -172,6 +173,7 @@ fn load(dir: &Path) -> anyhow::Result<Evidence> {
         info,
         history,
         execs,
+        answers,
         effects,
         feedback,
         faults,

@@ -96,8 +96,9 @@ impl TestBed {
             | Nemesis::Rolling
             | Nemesis::Upgrade
             | Nemesis::Snapshot
+            | Nemesis::Balancer
             | Nemesis::Failpoint => self.signals(&[Signal::KILL]).await,
-            Nemesis::Pause | Nemesis::TrackerPause => {
+            Nemesis::Pause | Nemesis::LeaderPause | Nemesis::TrackerPause => {
                 self.signals(&[Signal::STOP, Signal::CONT, Signal::KILL]).await
             }
             Nemesis::Partition | Nemesis::TrackerCut | Nemesis::Flap => self.partition().await,

@@ -32,7 +32,7 @@ use crate::commands::doctor::{ProbeResult, is_root, probe_nemeses};
 use crate::commands::negative_control::NegativeControl;
 use crate::generator::schedule::{PlannedFault, schedule};
 use crate::generator::spec::{GROUP, JobBehavior, Kind, job};
-use crate::history::format::{Event, Exec, Fault, FaultOutcome, RunInfo, Save};
+use crate::history::format::{Answer, Event, Exec, Fault, FaultOutcome, RunInfo, Save};
 use crate::history::log_export::{LogExports, digests};
 use crate::history::recorder::Recorder;
 use crate::history::summary::Summary;
@@ -108,6 +108,11 @@ pub(crate) async fn run(config: &RunConfig) -> anyhow::Result<Summary> {
     anyhow::ensure!(
         config.released.is_some() || !nemeses.contains(&Nemesis::Upgrade),
         "the upgrade nemesis needs an older release; pass its binary with --released"
+    );
+    anyhow::ensure!(
+        config.languages.iter().any(|language| *language != Language::Rust)
+            || !nemeses.contains(&Nemesis::Balancer),
+        "the balancer nemesis serves only HTTP; add python or java to --languages"
     );
     empty(&config.dir.join("nodes")).with_context(|| config.dir.display().to_string())?;
     let run_dir = fs::canonicalize(&config.dir)?;
@@ -389,6 +394,7 @@ async fn options(
         filesystem,
         groups,
         has_guests,
+        has_balancer: nemeses.contains(&Nemesis::Balancer),
         nodes: config.nodes,
         programs: Programs::prepare(&config.languages).await?,
         seed: config.seed,
@@ -746,6 +752,7 @@ impl RunConfig {
 /// time.
 fn gather(run_dir: &Path) -> anyhow::Result<Vec<Fault>> {
     gather_one::<Exec>(run_dir, "exec.jsonl", |line| line.t)?;
+    gather_one::<Answer>(run_dir, "answers.jsonl", |line| line.t)?;
     gather_one::<Save>(run_dir, "saves.jsonl", |line| line.t)?;
     let mut faults = lines::<Fault>(&run_dir.join("nemesis.jsonl"))?;
     faults.sort_by_key(|line| line.t);

@@ -54,12 +54,13 @@ const DEFAULT_NEMESES: [Nemesis; 8] = [
     Nemesis::TrackerCut,
 ];
 /// These need a binary with failpoints, or the clients or the rules of `jst run`.
-const UNSUPPORTED_NEMESES: [Nemesis; 5] = [
+const UNSUPPORTED_NEMESES: [Nemesis; 6] = [
     Nemesis::Failpoint,
     Nemesis::ClientKill,
     Nemesis::TrackerDeploy,
     Nemesis::Permanent,
     Nemesis::DnsFailover,
+    Nemesis::Balancer,
 ];
 
 /// The arguments of `jst workflows`.
@@ -283,6 +284,7 @@ fn options(binary: &Path, setup: Setup, seed: u64, nemeses: &[Nemesis]) -> anyho
         programs: Programs::rust_only(),
         seed,
         has_guests: nemeses.contains(&Nemesis::Members),
+        has_balancer: false,
         nodes: NODES_DEFAULT,
         delays_syncs: nemeses.iter().any(|nemesis| nemesis.delays_syncs()),
     })

@@ -5,6 +5,7 @@
 //!
 //! - `history.jsonl`: client operations.
 //! - `exec.jsonl`: executions, as the TaskTrackers observed them.
+//! - `answers.jsonl`: the answers to results that passed the balancer.
 //! - `effects.jsonl`: writes to the external fenced store.
 //! - `heard.jsonl`: feedback that handlers received.
 //! - `saves.jsonl`: submissions through FailStores.
@@ -95,6 +96,25 @@ pub(crate) enum ExecEvent {
     Interrupted,
 }
 
+/// One line of `answers.jsonl`: a JobTracker's final answer to a result.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Answer {
+    pub(crate) t: u64,
+    /// The TaskTracker's identity.
+    pub(crate) tracker: String,
+    /// The address to which the balancer sent the result.
+    pub(crate) node: String,
+    pub(crate) execution: u64,
+    pub(crate) outcome: AnswerOutcome,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub(crate) enum AnswerOutcome {
+    Accepted,
+    Stale,
+}
+
 /// One line of `effects.jsonl`: a write with a fencing token to the external store, which no fault affects.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Effect {
@@ -153,6 +173,8 @@ pub(crate) enum SaveEvent {
 
 /// The kinds of fault that a cluster must tolerate without any delay or reclaim.
 pub(crate) const HARMLESS: [&str; 3] = ["dns-down", "dns-slow", "cert-renewal"];
+/// The nemesis with which a test run has a balancer. Rule F3 requires its records.
+pub(crate) const BALANCER: &str = "balancer";
 /// The kind of the fault that kills the leader while DNS is down. Rule V2 requires progress during it.
 pub(crate) const DNS_FAILOVER: &str = "dns-failover";
 /// The kind of the other fault during which rule V2 requires progress.

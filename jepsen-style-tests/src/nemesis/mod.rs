@@ -103,6 +103,11 @@ pub(crate) enum Nemesis {
     Move,
     /// Replace the certificate and key of a running JobTracker.
     CertRenewal,
+    /// Pause the leader until it is replaced. Half of the faults then do the same to its successor.
+    LeaderPause,
+    /// Put the Python and Java programs behind a round-robin balancer for the whole test run. During a fault, it loses
+    /// responses and delays requests.
+    Balancer,
 }
 
 impl Nemesis {
@@ -140,11 +145,19 @@ impl Nemesis {
         Nemesis::DnsFailover,
         Nemesis::Move,
         Nemesis::CertRenewal,
+        Nemesis::LeaderPause,
+        Nemesis::Balancer,
     ];
 
     /// Returns the nemeses that need only the shipped binary and can be combined at random.
     pub(crate) fn for_shipped_binary() -> Vec<Nemesis> {
-        let excluded = [Nemesis::Failpoint, Nemesis::Upgrade, Nemesis::Permanent, Nemesis::DnsFailover];
+        let excluded = [
+            Nemesis::Failpoint,
+            Nemesis::Upgrade,
+            Nemesis::Permanent,
+            Nemesis::DnsFailover,
+            Nemesis::Balancer,
+        ];
         Nemesis::ALL.iter().copied().filter(|nemesis| !excluded.contains(nemesis)).collect()
     }
 
@@ -175,6 +188,8 @@ impl Nemesis {
             Nemesis::Loss | Nemesis::Delay => Some(FaultTrack::Network),
             Nemesis::DnsDown | Nemesis::DnsSlow => Some(FaultTrack::Network),
             Nemesis::DnsFailover | Nemesis::Move | Nemesis::CertRenewal => Some(FaultTrack::JobTrackers),
+            Nemesis::LeaderPause => Some(FaultTrack::JobTrackers),
+            Nemesis::Balancer => Some(FaultTrack::Network),
             Nemesis::Snapshot => None,
         }
     }
@@ -184,13 +199,15 @@ impl Nemesis {
         match self {
             Nemesis::Kill => (0, 4_000),
             Nemesis::Pause => (300, 6_000),
+            // This is the time after the election, in which the successor starts executions.
+            Nemesis::LeaderPause => (0, 3_000),
             Nemesis::Power => (0, 2_000),
             Nemesis::Partition => (1_000, 10_000),
             Nemesis::TrackerKill => (0, 8_000),
             Nemesis::TrackerPause => (3_000, 18_000),
             Nemesis::TrackerCut => (2_000, 15_000),
             Nemesis::TrackerTwin => (3_000, 10_000),
-            Nemesis::Loss | Nemesis::Delay => (3_000, 10_000),
+            Nemesis::Loss | Nemesis::Delay | Nemesis::Balancer => (3_000, 10_000),
             Nemesis::DiskFull => (3_000, 8_000),
             Nemesis::DiskDead => (500, 4_000),
             Nemesis::DiskSlow => (3_000, 8_000),
@@ -294,6 +311,8 @@ impl Injection {
         match self.plan.nemesis {
             Nemesis::Kill => kill::run(self).await,
             Nemesis::Pause => pause::run(self).await,
+            Nemesis::LeaderPause => pause::until_replaced(self).await,
+            Nemesis::Balancer => network::degrade_balancer(self).await,
             Nemesis::Power => power_loss::run(self).await,
             Nemesis::Partition => partition::run(self).await,
             Nemesis::TrackerKill => tasktracker::kill(self).await,

@@ -44,3 +44,9 @@ pub(super) async fn delay(injection: &Injection) {
     };
     injection.inject(detail, targets.clone(), begin, end).await;
 }
+
+pub(super) async fn degrade_balancer(injection: &Injection) {
+    let balancer = injection.cluster.balancer.as_ref().expect("a test run with this nemesis has a balancer");
+    let (begin, end) = (async { balancer.degrade() }, async { balancer.heal() });
+    injection.inject("lost responses and delayed requests".into(), Vec::new(), begin, end).await;
+}

@@ -330,7 +330,7 @@ impl Model {
                 };
                 Reply::Online(self.online((node_group.clone(), identity.clone()), tracker, holds))
             }
-            Command::TrackerOffline { session } => self.offline(*session),
+            Command::TrackerOffline { session, .. } => self.offline(*session),
             Command::Drain { node_group, identity, leave } => {
                 self.drain((node_group.clone(), identity.clone()), *leave)
             }

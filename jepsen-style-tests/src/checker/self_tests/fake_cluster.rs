@@ -14,8 +14,8 @@ use crate::checker::reply::{CancelResult, Push, Reply, SubmitResult};
 use crate::checker::values::{Id, RunRef, WallTime};
 use crate::cluster::language::Language;
 use crate::history::format::{
-    AppliedCommand, AppliedEntry, Deploy, Effect, Event, EventKind, Exec, ExecEvent, Fault, FaultEdge,
-    FaultOutcome, Flood, PERMANENT, ReceivedFeedback, RunInfo, Save, SaveEvent, Usage,
+    Answer, AnswerOutcome, AppliedCommand, AppliedEntry, Deploy, Effect, Event, EventKind, Exec, ExecEvent,
+    Fault, FaultEdge, FaultOutcome, Flood, PERMANENT, ReceivedFeedback, RunInfo, Save, SaveEvent, Usage,
 };
 
 /// The monotonic time at which the fake cluster starts.
@@ -117,6 +117,26 @@ fn saves(history: &[Event]) -> Vec<Save> {
     saves
 }
 
+/// Treats every result as one that passed the balancer.
+fn answers(entries: &[AppliedEntry], t: u64) -> Vec<Answer> {
+    let mut answers = Vec::new();
+    for AppliedCommand { command, reply } in entries.iter().flat_map(|entry| &entry.commands) {
+        for (i, result) in command["complete"]["results"].as_array().into_iter().flatten().enumerate() {
+            let Id(execution) = serde_json::from_value(result["execution"].clone()).unwrap();
+            let is_stale = reply.as_ref().is_some_and(|reply| reply["completed"][i] == "stale");
+            let outcome = if is_stale { AnswerOutcome::Stale } else { AnswerOutcome::Accepted };
+            answers.push(Answer {
+                t,
+                tracker: TRACKERS[0].into(),
+                node: NODES[0].into(),
+                execution,
+                outcome,
+            });
+        }
+    }
+    answers
+}
+
 impl FakeCluster {
     fn run(mut self) -> Evidence {
         TRACKERS.iter().for_each(|tracker| self.online(tracker, 1));
@@ -209,6 +229,7 @@ impl FakeCluster {
         Evidence {
             info,
             saves,
+            answers: answers(&self.entries, ns(drained)),
             history: self.history,
             execs: self.execs,
             effects: self.effects,

@@ -1,14 +1,16 @@
-//! Mutations for the rules about drains and about the workers and clients of other SDKs. Each names the message that it
+//! Mutations for the rules about drains, about results behind a balancer, and about the workers and clients of other SDKs. Each names the message that it
 //! must cause, because several checks share one rule.
 
 use serde_json::{Value, json};
 
 use super::fake_cluster::valid_evidence;
 use super::mutations::evaluate;
-use crate::checker::Verdict;
 use crate::checker::evidence::Evidence;
+use crate::checker::{Analysis, End, Verdict};
 use crate::cluster::language::Language;
-use crate::history::format::{EventKind, Exec, ExecEvent, Fault, FaultEdge, FaultOutcome};
+use crate::history::format::{
+    Answer, AnswerOutcome, BALANCER, EventKind, Exec, ExecEvent, Fault, FaultEdge, FaultOutcome,
+};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -44,6 +46,22 @@ const MUTATIONS: &[Mutation] = &[
             "drain",
             |_| json!({"drain": {"node_group": "g", "identity": "w2", "leave": true}}),
         );
+    }),
+    ("L6", "left it to the leader", lose_draining_tracker),
+    ("F1", "never reported it", |evidence| {
+        lose_draining_tracker(evidence);
+        interrupt(evidence).ev = ExecEvent::End;
+    }),
+    ("F3", "answered Stale", |evidence| {
+        answer(evidence, AnswerOutcome::Accepted).outcome = AnswerOutcome::Stale
+    }),
+    ("F3", "answered Accepted", |evidence| {
+        answer(evidence, AnswerOutcome::Stale).outcome = AnswerOutcome::Accepted
+    }),
+    ("F3", "no such completion", |evidence| answer(evidence, AnswerOutcome::Stale).execution = 1),
+    ("F3", "recorded no answer", |evidence| {
+        evidence.info.nemeses.push(BALANCER.into());
+        evidence.answers.clear();
     }),
     ("X1", "no job was submitted by python", |evidence| {
         evidence.info.languages.insert(Language::Python, vec!["w2".into()]);
@@ -113,6 +131,33 @@ fn a_power_loss_excuses_a_lost_result_only_without_syncs() {
     }
 }
 
+#[test]
+fn execution_that_its_tasktracker_lacks_must_end_soon_after_the_faults() {
+    let mut stuck = valid_evidence(0);
+    let analysis = Analysis::new(&stuck);
+    let last = analysis.trace.executions.last().unwrap();
+    let (execution, Some((completion, End::Completed(_)))) = (last.id.0, last.ended) else {
+        panic!("{last:?}")
+    };
+    for log in stuck.logs.values_mut() {
+        log.retain(|entry| entry.index < completion);
+    }
+    let ended = stuck.info.drained_ns;
+    stuck.info.drained_ns += 30 * SECOND;
+    let observed: [(&[ExecEvent], _); 3] = [
+        (&[ExecEvent::Begin, ExecEvent::End], Verdict::Invalid),
+        (&[], Verdict::Invalid),
+        (&[ExecEvent::Begin], Verdict::Valid),
+    ];
+    for (events, expected) in observed {
+        let mut evidence = stuck.clone();
+        evidence.execs.retain(|exec| exec.execution != execution || events.contains(&exec.ev));
+        assert_eq!(finding_of(&evidence, "L7").0, expected, "{events:?}");
+        add_fault(&mut evidence, "leader-pause", "n1", ended + 15 * SECOND);
+        assert_eq!(finding_of(&evidence, "L7").0, Verdict::Valid, "{events:?} and a fault");
+    }
+}
+
 fn finding_of(evidence: &Evidence, rule: &str) -> (Verdict, String) {
     let (_, verdict, text) = evaluate(evidence).1.into_iter().find(|finding| finding.0 == rule).unwrap();
     (verdict, text)
@@ -121,6 +166,19 @@ fn finding_of(evidence: &Evidence, rule: &str) -> (Verdict, String) {
 /// Returns the interrupt at the drain timeout.
 fn interrupt(evidence: &mut Evidence) -> &mut Exec {
     evidence.execs.iter_mut().rfind(|exec| exec.ev == ExecEvent::Interrupted).unwrap()
+}
+
+fn answer(evidence: &mut Evidence, outcome: AnswerOutcome) -> &mut Answer {
+    evidence.answers.iter_mut().find(|answer| answer.outcome == outcome).unwrap()
+}
+
+/// Makes the return before the end of the drain one of the leader.
+fn lose_draining_tracker(evidence: &mut Evidence) {
+    replace_commands(
+        evidence,
+        "tracker_offline",
+        |fields| json!({"tracker_offline": {"session": fields["session"], "reason": "silent"}}),
+    );
 }
 
 fn replace_commands(evidence: &mut Evidence, name: &str, replacement: fn(&Value) -> Value) {
