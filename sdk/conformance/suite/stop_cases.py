@@ -97,6 +97,7 @@ def stop_cases() -> Iterator[Case]:
     yield Case("stops: lost lease spares a job with a checkpoint mark", [at_most_once(is_marked=True)], worker)
     yield returning_runs_case(worker)
     outlived = [start_worker(slots=SLOTS, drain_timeout="100ms", outlives_worker=True), READY]
+    yield Case("stops: job that cannot be stopped keeps its lease", [unstoppable_job()], outlived)
     yield Case("stops: unfinished job keeps its lease past the drain timeout", [unfinished_jobs()], outlived)
     yield Case("stops: unfinished job reports its result after an outage", [late_result()], outlived)
     yield traits_case("names its kinds and identity", start_worker(), fixed_identity=True, excludes_commands=False)
@@ -196,6 +197,12 @@ def unfinished_jobs() -> Part:
               interrupted("obedient"), LEFT, OUTLAST_SHUTDOWN, still_listed("busy", *told), cancel("cancelled"), still_listed("busy", *told)]
     steps += [step for name in told for step in (end_job(f"${name}"), interrupted(name))]
     return Part("", [*steps, still_listed("busy"), end_job("$busy"), succeeded("$busy"), LEAVES])
+
+
+def unstoppable_job() -> Part:
+    """Unlike the other two cases, it does not require the worker's `run` to return before the job has ended."""
+    return Part("", [*start("busy", params=UNWATCHED), {"signal": "TERM"}, OUTLAST_SHUTDOWN, still_listed("busy"),
+                     end_job("$busy"), succeeded("$busy"), LEAVES])
 
 
 def late_result() -> Part:
