@@ -404,7 +404,7 @@ fn draw_leader_pauses(seed: u64, fault_phase: Ms, election: Ms) -> Vec<Fault> {
     let rng = &mut Rng::new(seed ^ 0x6261_6C61_6E63_6500);
     let (mut faults, mut at) = (Vec::new(), 3_000);
     while at < fault_phase {
-        let duration = election + rng.between(100, 1_500);
+        let duration = election + rng.between(100, 2_500);
         faults.push(Fault { at, duration, kind: FaultKind::Freeze(FaultTarget::Leader) });
         at += duration + if rng.percent(40) { rng.between(10, 300) } else { rng.between(2_000, 6_000) };
     }
