@@ -36,6 +36,8 @@ COMMAND_TIMEOUT_SECONDS = 180
 @dataclass(frozen=True)
 class ClusterOptions:
     nodes: int = 3
+    #: How many of them are learners. If there are any, only the traffic to them is delayed, as if they were in a second site.
+    learners: int = 0
     #: `KEY=VALUE` for every node.
     settings: Sequence[str] = ()
     #: The round trip between nodes. Unless it is 0, a proxy delays their traffic. Clients are not delayed.
@@ -61,10 +63,13 @@ class Cluster:
 
     def __init__(self, binary: Path, folder: Path, options: ClusterOptions) -> None:
         self.binary, self.folder, self.options = binary, folder, options
-        self.nodes = [Node(f"n{n}", proxy_port=reserve_port() if options.round_trip_ms else None) for n in range(options.nodes)]
+        self.voters = options.nodes - options.learners
+        delayed = range(self.voters if options.learners else 0, options.nodes if options.round_trip_ms else 0)
+        self.nodes = [Node(f"n{n}", proxy_port=reserve_port() if n in delayed else None) for n in range(options.nodes)]
         self.processes = Processes(folder)
         #: The JobTrackers' processes, in the order of `nodes`.
         self.jobtrackers: list[Process] = []
+        self.proxy: Process | None = None
         self._environment = {name: value for name, value in os.environ.items() if not name.startswith("RAFTSMAN_")}
         folder.mkdir(exist_ok=True)
         self.disks = [SyncDelay(folder, node.name) for node in self.nodes if options.delays_syncs]
@@ -77,15 +82,18 @@ class Cluster:
     def start(self) -> None:
         """Starts the processes without waiting for them."""
         if self.options.round_trip_ms:
-            routes = [f"{node.advertised_port}:{node.peer_port}" for node in self.nodes]
+            routes = [f"{node.advertised_port}:{node.peer_port}" for node in self.nodes if node.proxy_port]
             proxy = Path(__file__).with_name("delay_proxy.py")
-            self.processes.spawn("proxy", sys.executable, proxy, HOST, self.options.round_trip_ms, *routes)
-        join = ",".join(f"{HOST}:{node.advertised_port}" for node in self.nodes)
-        for number, node in enumerate(self.nodes):
-            environment = self._environment | dict(self.options.environment) | (self.disks[number].environment if self.disks else {})
-            flags = ["--advertise", f"{HOST}:{node.advertised_port}", "--join", join]
-            command = node.command(self.binary, self.folder, *flags, settings=self.options.settings)
-            self.jobtrackers.append(self.processes.spawn(node.name, *command, env=environment))
+            self.proxy = self.processes.spawn("proxy", sys.executable, proxy, HOST, self.options.round_trip_ms, *routes)
+        self.jobtrackers = [self.start_node(number) for number in range(len(self.nodes))]
+
+    def start_node(self, number: int) -> Process:
+        node = self.nodes[number]
+        join = ",".join(f"{HOST}:{voter.advertised_port}" for voter in self.nodes[: self.voters])
+        environment = self._environment | dict(self.options.environment) | (self.disks[number].environment if self.disks else {})
+        flags = ["--advertise", f"{HOST}:{node.advertised_port}", "--join", join]
+        command = node.command(self.binary, self.folder, *flags, settings=self.options.settings)
+        return self.processes.spawn(node.name, *command, env=environment)
 
     def initialize(self) -> None:
         """Waits for the started nodes, and forms a new cluster of them."""
@@ -98,6 +106,8 @@ class Cluster:
             tolerate=(CommandError,),
             check=self.processes.check_running,
         )
+        for learner in self.nodes[self.voters :]:
+            self.output("cluster", "add", f"{HOST}:{learner.advertised_port}")
 
     def start_tasktracker(self, *arguments: str) -> Process:
         words = ("--addr", self.addresses, "tasktracker", "run", *arguments)
@@ -120,6 +130,10 @@ class Cluster:
         """Like `command`, but returns the output as text."""
         options = ("--addr", self.addresses, "--request-timeout", "120s", "--output", "json")
         return run(self.binary, *options, *words, timeout_seconds=timeout_seconds, env=self._environment)
+
+    def local_command(self, *words: object) -> Any:
+        """Like `command`, for a command that opens a data directory and needs no address."""
+        return json.loads(run(self.binary, "--output", "json", *words, timeout_seconds=COMMAND_TIMEOUT_SECONDS, env=self._environment))
 
     def call(self, path: str, body: object = None) -> Any:
         """Calls the HTTP API of the first node. A call with a body is a POST."""

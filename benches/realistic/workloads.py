@@ -9,6 +9,7 @@ from .scenarios.cron_retention import CronRetention
 from .scenarios.fleet import FleetRatio
 from .scenarios.flow import Flow, SteadyRate, WriteAmplification
 from .scenarios.frozen_leader import FrozenLeader
+from .scenarios.lost_site import LostSite
 from .scenarios.overload import Overload
 from .scenarios.search import SearchDelay
 from .submitter import Jobs, Submitter
@@ -80,6 +81,25 @@ NETWORKS = {
     ),
 }
 
+
+def across_sites(round_trip_ms: int) -> dict[str, Workload]:
+    one_slot = Flow(150, tasktrackers=1, behaviour=Behaviour(slots=1), round_trip_ms=round_trip_ms)
+    scenarios: list[tuple[str, str, Scenario, str]] = [
+        ("batches", "Batches", Flow(20_000, round_trip_ms=round_trip_ms), "jobs_per_second"),
+        ("single", "64 callers of single submits", Flow(3000, submitter=SINGLE_SUBMITS, round_trip_ms=round_trip_ms), "jobs_per_second"),
+        ("slot", "A backlog for one slot", one_slot, "jobs_per_second"),
+        ("start", "100 single submits per second", SteadyRate(100, seconds=4, round_trip_ms=round_trip_ms), "start_p50_ms"),
+        ("frozen", "As frozen-leader", FrozenLeader(round_trip_ms=round_trip_ms), "job_start_ms"),
+    ]
+    return {
+        f"sites-{round_trip_ms}-{name}": Workload(f"{description}, with a {round_trip_ms} ms round trip", scenario, measure)
+        for name, description, scenario, measure in scenarios
+    }
+
+
+SITES = across_sites(0) | across_sites(10) | across_sites(60)
+SITES["lost-site"] = Workload("A recovery of 100,000 jobs on a learner", LostSite(100_000, round_trip_ms=60), "recovery_ms")
+
 FAULTS = {
     "hanging-disk": Workload("All syncs of the leader hang", HangingDisk(log_hangs=True, delays_syncs=True), "job_gap_ms"),
     "hanging-state": Workload("Only the leader's state database hangs", HangingDisk(log_hangs=False, delays_syncs=True), "job_gap_ms"),
@@ -90,4 +110,4 @@ FAULTS = {
 
 LONG = {"overload": Workload("Small, typical and large jobs at full load for 30 minutes", Overload(1800), "elections")}
 
-WORKLOADS = MAIN | JOB_VARIANTS | HISTORY | NETWORKS | FAULTS | LONG
+WORKLOADS = MAIN | JOB_VARIANTS | HISTORY | NETWORKS | SITES | FAULTS | LONG

@@ -22,11 +22,13 @@ class Scenario(ABC):
     round_trip_ms: int = 0
     delays_syncs: bool = False
 
+    def cluster_options(self) -> ClusterOptions:
+        return ClusterOptions(settings=self.settings, round_trip_ms=self.round_trip_ms, delays_syncs=self.delays_syncs)
+
     def measure(self, options: RunOptions) -> Figures:
         """Runs the scenario on a new cluster. It raises `RuntimeError` if a job is lost or the result is incomplete."""
-        cluster_options = ClusterOptions(settings=self.settings, round_trip_ms=self.round_trip_ms, delays_syncs=self.delays_syncs)
         seconds = TIME_LIMIT_SECONDS * options.timeout_scale
-        with running_cluster(options.binary, cluster_options) as cluster:
+        with running_cluster(options.binary, self.cluster_options()) as cluster:
             try:
                 return asyncio.run(asyncio.wait_for(self._prepare_and_run(Driver(cluster, options)), seconds))
             except TimeoutError:
