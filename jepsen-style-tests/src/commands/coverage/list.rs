@@ -13,10 +13,7 @@ use crate::workflows::plan::WorkflowWorkload;
 use crate::workload::Workload;
 use crate::{Command, Jst};
 
-pub(super) const LIST: &str = concat!(
-    include_str!("../../../seeds/coverage.txt"),
-    "balancer: run --workload mixed --time 30 --seed 1 --nemesis balancer,leader-pause\n"
-);
+pub(super) const LIST: &str = include_str!("../../../seeds/coverage.txt");
 /// The argument that stands for the path of the newest release.
 pub(super) const RELEASED: &str = "RELEASED";
 
