@@ -1324,7 +1324,7 @@ export default {
   'rule.outbox_claimed': 'Outbox claimed by another cluster',
   'rule.outbox_rejected': 'Outbox rows rejected',
   'rule.outbox_lag': 'Outbox lagging',
-  'rule.split_brain': 'Recovered cluster also running',
+  'rule.split_brain': 'Two clusters after a recovery',
   'rule.target_failing': 'Notification target unreachable',
   'rule.job_late': 'Deadline missed',
   'rule.job_skipped': 'Run was skipped',

@@ -84,7 +84,7 @@ export default {
   'alarm.outbox_claimed': '发件箱 {subject} 的表已被其他集群占用；请检查其 URL，或使用 raftsman outbox claim 转移归属',
   'alarm.outbox_rejected': '发件箱 {subject} 有 {value} 条记录被拒绝；请修正后将 error 列置为 NULL，或删除这些记录',
   'alarm.outbox_lag': '发件箱 {subject} 的第一条记录已等待 {value}（阈值 {threshold}）；请检查节点组是否已满或被限流',
-  'alarm.split_brain': '从 JobTracker {subject} 所在集群恢复出的集群也在运行，任务可能执行两次；请停止其中一个集群',
+  'alarm.split_brain': 'JobTracker {subject} 所在的集群因恢复而一分为二，两个集群都在运行，任务可能执行两次；请停止其中一个集群',
   'alarm.target_failing': '无法连接通知目标 {subject}；请修复或删除该目标',
   'alarm.other_jobs': '此规则的告警数已达上限，其余任务合并为此告警；请查看定时任务页面和任务日志',
   'alarm.open_ports': '其他主机无需认证即可访问 JobTracker {subject}',

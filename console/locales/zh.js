@@ -1326,7 +1326,7 @@ export default {
   'rule.outbox_claimed': '发件箱已被其他集群占用',
   'rule.outbox_rejected': '发件箱记录被拒绝',
   'rule.outbox_lag': '发件箱处理滞后',
-  'rule.split_brain': '恢复出的集群也在运行',
+  'rule.split_brain': '恢复后有两个集群在运行',
   'rule.target_failing': '通知目标不可达',
   'rule.job_late': '未按时完成',
   'rule.job_skipped': '实例被跳过',

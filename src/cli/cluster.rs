@@ -143,8 +143,8 @@ enum Subcommands {
     Recover(super::recover::Recover),
     /// Let a JobTracker start again that has stopped because its cluster was recovered
     ///
-    /// Use it if the recovery was a drill or a mistake. Stop the recovered cluster first: what it
-    /// has done since the recovery is lost, and those jobs run again.
+    /// Use it only if the recovered cluster has run no jobs, as in a drill. Without --yes, it only
+    /// names that cluster.
     ///
     /// Example:
     ///   raftsman cluster reinstate --data-dir /var/lib/raftsman
@@ -354,7 +354,7 @@ async fn add(global: &GlobalOptions, peer_address: String) -> CommandResult {
     let client = global.connect.client().await?;
     let node = add_node(&client, peer_address).await?;
     print_stderr(format!(
-        "{} joined as a learner; run `raftsman cluster promote {}` when it has caught up",
+        "{} joined as a learner; to make it a voter, run `raftsman cluster promote {}` when it has caught up",
         node.name, node.name
     ));
     print_address(global, &node)

@@ -268,8 +268,12 @@ fn with_hint(error: NodeError, data_dir: &Path) -> Failure {
             format!("the data directory is {}", data_dir.display())
         }
         NodeError::Superseded { .. } => format!(
-            "empty {0} and add this node to that cluster; or, to continue with the old cluster, stop the new one and run \
+            "empty {0} and add this node to that cluster; or, if the recovery was a drill, see \
              `raftsman cluster reinstate --data-dir {0}`",
+            data_dir.display()
+        ),
+        NodeError::FormerClusterLeads { .. } => format!(
+            "to continue with that cluster, empty {}; to continue with this one, stop all nodes of that cluster first",
             data_dir.display()
         ),
         NodeError::Tls(_) => "see [tls] in `raftsman help configuration`".to_owned(),

@@ -62,7 +62,7 @@ pub use forward::{Digest, ForwardTarget, Forwarded, ForwardedCaller, Submitter};
 pub use health::{DiskHealth, Fitness, Space};
 pub use identity::{IdentityError, PeerIdentity, PersistClusterId};
 pub use leadership::{Leader, Leadership};
-pub use lineage::MemberSurvey;
+pub use lineage::{MemberSurvey, Rival};
 pub use membership::{HandshakeInfo, identify};
 pub use node::{LEADER_REPLACED, PendingProposal, RaftNode, RaftSetup};
 pub use probe::BrokenConnection;

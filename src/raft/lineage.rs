@@ -1,15 +1,16 @@
-//! Asks the members whether one of them has been recovered into another cluster.
+//! Finds the clusters that a recovery has split from this one, by asking the present and the former members.
 //!
-//! `cluster recover` cannot tell the lost nodes, so they have to ask when they return.
+//! `cluster recover` cannot tell the lost nodes, so each side has to ask the other.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use raftsman_storage::Predecessors;
 
-use super::error::Member;
 use super::node::RaftNode;
 use super::pb;
 use super::status::Role;
@@ -20,24 +21,53 @@ const MEMBERSHIP_POLL: Duration = Duration::from_millis(2);
 /// What this node reports in a handshake.
 #[derive(Debug, Default)]
 pub(super) struct Lineage {
-    pub(super) predecessors: Mutex<Vec<String>>,
+    pub(super) predecessors: Mutex<Predecessors>,
     is_serving: AtomicBool,
 }
 
-/// The responses of the other members.
+/// The responses of the other nodes.
 #[derive(Debug, Default)]
 pub struct MemberSurvey {
-    /// The members that belong to a cluster which was recovered from this one: that cluster's id and the member's name.
-    pub successors: Vec<(String, String)>,
+    /// The nodes of clusters that were recovered from this one.
+    pub successors: Vec<Rival>,
+    /// The leader of a cluster from which this one was recovered, or of another successor of that cluster.
+    pub former_leader: Option<Rival>,
     /// Whether the leader of this cluster has responded.
     pub has_leader: bool,
     /// The predecessors of this cluster, if a member knows of any.
-    pub predecessors: Vec<String>,
+    pub predecessors: Predecessors,
+}
+
+/// A node of another cluster that has the same jobs.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rival {
+    pub cluster_id: String,
+    pub node: String,
+}
+
+impl MemberSurvey {
+    fn record(&mut self, own: &String, predecessors: &[String], response: pb::HandshakeResponse) {
+        let pb::HandshakeResponse {
+            cluster_id, node, leads, predecessors: cluster_ids, former_members, ..
+        } = response;
+        let is_related = cluster_ids.iter().chain([&cluster_id]).any(|id| predecessors.contains(id));
+        let rival = Rival { cluster_id, node: node.unwrap_or_default().name };
+        if rival.cluster_id == *own {
+            self.has_leader |= leads;
+            if !cluster_ids.is_empty() {
+                self.predecessors =
+                    Predecessors { cluster_ids, former_members: former_members.into_iter().collect() };
+            }
+        } else if cluster_ids.contains(own) {
+            self.successors.push(rival);
+        } else if leads && is_related {
+            self.former_leader = Some(rival);
+        }
+    }
 }
 
 impl RaftNode {
-    /// Sets the ids of the clusters from which this one was recovered.
-    pub fn set_predecessors(&self, predecessors: Vec<String>) {
+    pub fn set_predecessors(&self, predecessors: Predecessors) {
         *self.shared.lineage.predecessors.lock() = predecessors;
     }
 
@@ -54,7 +84,7 @@ impl RaftNode {
         self.shared.lineage.is_serving.load(Ordering::Relaxed) && metrics.role == Role::Leader && is_followed
     }
 
-    /// Asks all other voters and learners, until all have responded, `is_enough` holds, or the timeout has passed.
+    /// Asks the other voters and learners, and the former members, until all have responded, `is_enough` holds, or the timeout has passed.
     pub async fn survey_members(
         &self,
         timeout: Duration,
@@ -64,48 +94,40 @@ impl RaftNode {
         let Some(own) = self.identity().cluster().filter(|_| self.awaits_repair().is_none()) else {
             return survey;
         };
+        let Predecessors { cluster_ids, former_members: mut addresses } =
+            self.shared.lineage.predecessors.lock().clone();
         let asking = async {
-            let members = self.other_members().await;
-            let mut calls = FuturesUnordered::from_iter(members.iter().map(|member| self.ask(member)));
+            addresses.extend(self.member_addresses().await);
+            addresses.remove(&self.identity().node.peer_addr);
+            let mut calls = FuturesUnordered::from_iter(addresses.iter().map(|address| self.ask(address)));
             while !is_enough(&survey)
                 && let Some(response) = calls.next().await
             {
-                let Some(response) = response else { continue };
-                if response.cluster_id == own {
-                    survey.has_leader |= response.leads;
-                    if response.predecessors.len() > survey.predecessors.len() {
-                        survey.predecessors = response.predecessors;
-                    }
-                } else if response.predecessors.contains(&own) {
-                    survey.successors.push((response.cluster_id, response.node.unwrap_or_default().name));
+                if let Some(response) = response {
+                    survey.record(&own, &cluster_ids, response);
                 }
             }
         };
-        // A member that stays silent counts for nothing.
+        // A node that stays silent counts for nothing.
         let _ = tokio::time::timeout(timeout, asking).await;
         survey
     }
 
-    async fn other_members(&self) -> Vec<Member> {
+    async fn member_addresses(&self) -> BTreeSet<String> {
         loop {
             let metrics = self.metrics();
             if !metrics.voters.is_empty() {
-                return metrics
-                    .voters
-                    .into_iter()
-                    .chain(metrics.learners)
-                    .filter(|it| it.id != self.id())
-                    .collect();
+                let others = metrics.voters.iter().chain(&metrics.learners).filter(|it| it.id != self.id());
+                return others.map(|it| self.shared.peers.address(it.id, &it.node.peer_addr)).collect();
             }
             tokio::time::sleep(MEMBERSHIP_POLL).await;
         }
     }
 
-    /// The handshake names no cluster and no recipient, so that any node at the member's address accepts it.
-    async fn ask(&self, member: &Member) -> Option<pb::HandshakeResponse> {
+    /// The handshake names no cluster and no recipient, so that any node at the address accepts it.
+    async fn ask(&self, address: &str) -> Option<pb::HandshakeResponse> {
         let peers = &self.shared.peers;
-        let address = peers.address(member.id, &member.node.peer_addr);
         let request = peers.request(0, pb::HandshakeRequest::default());
-        peers.uncached_client(&address).handshake(request).await.ok().map(tonic::Response::into_inner)
+        peers.uncached_client(address).handshake(request).await.ok().map(tonic::Response::into_inner)
     }
 }

@@ -45,7 +45,7 @@ use std::sync::Arc;
 use engine::{Engines, IoMode, LogEngine};
 
 pub use blocking::{blocking, blocking_in_place, poll_in_place, run_low_priority, spawn_low_priority};
-pub use data_dir::{DataDir, DataDirError, DiskSpace, OnLevel, Repair, Successor};
+pub use data_dir::{DataDir, DataDirError, DiskSpace, OnLevel, Predecessors, Repair, Successor};
 pub use engine::DiskUsage;
 pub use fatal::OnFatal;
 pub use files::replace_file;

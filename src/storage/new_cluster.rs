@@ -137,6 +137,8 @@ pub struct KnownCluster {
     /// The record of this node, which may be a learner. It is empty if the node was removed.
     pub node: Node,
     pub voters: BTreeMap<NodeId, Node>,
+    /// The peer addresses of the other voters and learners.
+    pub other_members: Vec<String>,
     /// The index of the node's last log entry.
     pub last_index: u64,
     /// The term of that entry.
@@ -210,11 +212,13 @@ impl StoppedNode {
         if let Some(damage) = self.damage().filter(|_| node.is_none()) {
             return Err(BootstrapError::Unrecoverable(damage.to_owned()));
         }
+        let others = membership.nodes().filter(|(id, _)| **id != self.data_dir.node_id());
         Ok(KnownCluster {
             cluster_id: cluster_id.ok_or(BootstrapError::NoCluster)?,
             node_id: self.data_dir.node_id(),
             node: node.cloned().unwrap_or_default(),
             voters,
+            other_members: others.map(|(_, node)| node.peer_addr.clone()).collect(),
             last_index: end.saturating_sub(1).max(applied.map_or(0, |applied| applied.index)),
             last_term,
             time,
@@ -235,7 +239,7 @@ impl StoppedNode {
         if let Some(salvage) = &self.salvage {
             salvage.begin(&self.data_dir)?;
         }
-        self.data_dir.replace_cluster_id(&created.cluster_id)?;
+        self.data_dir.replace_cluster_id(&created.cluster_id, known.other_members.clone())?;
         self.state.replay(&self.log, self.end_index()).await?;
         let first_index = self.state.machine().write().raise_ids(floor)?;
         let mut protection = Restore::for_recovery(floor.now);

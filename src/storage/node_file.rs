@@ -3,7 +3,7 @@
 //! No other node can restore it, so it has a checksum and a second copy. Older releases ignore both. They write the file without
 //! a checksum, and such a file is accepted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -30,11 +30,25 @@ pub(super) struct NodeFile {
     pub(super) cluster_id: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) repair: Option<Repair>,
-    /// The ids of the clusters from which this one was recovered, oldest first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) predecessors: Vec<String>,
+    #[serde(default, skip_serializing_if = "Predecessors::is_empty")]
+    pub(super) predecessors: Predecessors,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) successor: Option<Successor>,
+}
+
+/// The clusters from which the node's cluster was recovered.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Predecessors {
+    /// The oldest comes first.
+    pub cluster_ids: Vec<String>,
+    /// The peer addresses of the members that were left behind.
+    pub former_members: BTreeSet<String>,
+}
+
+impl Predecessors {
+    pub fn is_empty(&self) -> bool {
+        self.cluster_ids.is_empty()
+    }
 }
 
 /// A cluster that was recovered from the node's cluster, and because of which the node has stopped.

@@ -39,7 +39,10 @@ impl TrackerScope {
         let scope = CallerContext::scope();
         if !scope.kinds.is_empty() {
             let row = tracker.read(|machine| machine.tables().tracker(group, identity));
-            let online = row.map_err(|error| storage_error(&error))?.filter(|row| row.is_online());
+            // An offline TaskTracker can have runs that are out of contact.
+            let is_busy = |session| tracker.with_state(|it| it.tables().indexes().executing_on(session) > 0);
+            let row = row.map_err(|error| storage_error(&error))?;
+            let online = row.filter(|row| row.is_online() || is_busy(row.session));
             if online
                 .is_some_and(|row| row.kinds.is_empty() || row.kinds.iter().any(|kind| !scope.has_kind(kind)))
             {

@@ -374,7 +374,7 @@ fn tasktracker(tracker: &JobTracker, view: &TrackerView, labels: &Labels) -> pb:
         draining: view.row.is_draining(),
         leaving: view.row.drained.as_ref().is_some_and(|drained| drained.leave),
         drained: view.row.drained.as_ref().map(|drained| dispatch_controls::hold(&drained.hold)),
-        executing: u32::try_from(view.executing).unwrap_or(u32::MAX),
+        executing: u32::try_from(view.executing + view.continuing).unwrap_or(u32::MAX),
         kinds: view.row.kinds.iter().map(ToString::to_string).collect(),
         labels: labels.clone().into_iter().collect(),
         version: details.version,

@@ -68,7 +68,9 @@ pub(crate) fn warning_lines(plan: Option<&pb::Plan>) -> impl Iterator<Item = Str
     let omitted =
         plan.filter(|plan| plan.omitted > 0).map(|plan| format!("the plan omits {} entries", plan.omitted));
     let line = |it: &pb::Warning| {
-        let need = if it.needs_confirmation { "; this needs --allow-repeat" } else { "" };
+        let can_confirm =
+            it.needs_confirmation && it.code != raftsman_domain::WarningCode::StillExecuting.as_str();
+        let need = if can_confirm { "; this needs --allow-repeat" } else { "" };
         printable(&format!("{}{need} [{}]", it.message, it.code))
     };
     warnings.map(line).chain(omitted)

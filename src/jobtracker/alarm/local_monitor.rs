@@ -95,9 +95,9 @@ impl LocalMonitor {
         #[cfg(not(feature = "server"))]
         let certificates = Vec::new();
         #[cfg(feature = "server")]
-        let successor = tracker.running_successor();
+        let rival = tracker.rival();
         #[cfg(not(feature = "server"))]
-        let successor = None;
+        let rival = None;
         let leaderless = self.leaderless_since.map(|since| now.saturating_duration_since(since)).or(cut_off);
         let open_ports = tracker.options().open_ports();
         let disk_health = tracker.raft().disk_health();
@@ -112,7 +112,7 @@ impl LocalMonitor {
             is_disk_stalled: disk_health.is_stalled(),
             time_since_leader_contact: tracker.raft().time_since_leader_contact(),
             backup: tracker.backup_age(),
-            successor,
+            rival,
             certificates,
             wall_time: tracker.clock().wall(),
         }

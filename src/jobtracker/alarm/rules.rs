@@ -59,8 +59,7 @@ pub(super) struct LocalReadings {
     pub(super) is_disk_stalled: bool,
     pub(super) time_since_leader_contact: Option<Duration>,
     pub(super) backup: Option<BackupAge>,
-    /// The id of a running cluster that was recovered from this one, and the name of a node of it.
-    pub(super) successor: Option<(String, String)>,
+    pub(super) rival: Option<raftsman_raft::Rival>,
     /// The validity periods of the TLS certificates in use and of their issuers.
     pub(super) certificates: Vec<Range<Timestamp>>,
     pub(super) wall_time: Timestamp,
@@ -391,10 +390,10 @@ pub(super) fn evaluate_node(local: &LocalReadings, options: &AlarmOptions) -> Ve
         let numbers = (ms(leaderless), ms(limits.no_leader_after));
         findings.add(AlarmRule::NoLeader, node, FindingLevel::Breached, numbers, text);
     }
-    if let Some((cluster, member)) = &local.successor {
+    if let Some(raftsman_raft::Rival { cluster_id, node: other }) = &local.rival {
         let text = format!(
-            "JobTracker {node} runs beside cluster {cluster}, which was recovered from its cluster on {member}, so jobs can run \
-             twice; stop one of the two clusters"
+            "a recovery has split the cluster of JobTracker {node} from cluster {cluster_id} on {other}, and both run the same \
+             jobs; stop the one that has done less work since, as `raftsman help sites` describes"
         );
         findings.add(AlarmRule::SplitBrain, node, FindingLevel::Breached, (2, 1), text);
     }

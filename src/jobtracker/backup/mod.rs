@@ -19,6 +19,6 @@ pub use overdue::{OverdueCounts, OverdueItem, scan_overdue, task_ids};
 pub use raftsman_state_machine::{
     IdFloor, Inventory, MissedPolicy, QueueContent, SnapshotState, TableContent,
 };
-pub use recover::{RecoverError, Recovery, RecoveryImpact, reinstate};
+pub use recover::{RecoverError, Recovery, RecoveryImpact, SupersededNode};
 pub use restore::{RestoreError, Restored, restore};
 pub use save::{Chunks, SaveError};

@@ -28,7 +28,7 @@ pub enum RecoverError {
     Disk(#[from] BootstrapError),
     #[error(
         "{reachable} other voters of cluster {cluster_id} are reachable ({names}) and form a \
-         majority with this node, so no recovery is needed; start this node normally"
+         majority with this node, so no recovery is needed; start this node normally, or power them off first if they hang"
     )]
     MajorityAvailable { reachable: usize, cluster_id: String, names: String },
 }
@@ -129,15 +129,30 @@ impl Recovery {
     }
 }
 
-/// Lets a node start again that has stopped because of a recovery. Returns the cluster that it now ignores, if there is one.
-///
-/// # Errors
-/// Fails if the data directory is in use or cannot be written.
-pub fn reinstate(dir: &Path) -> Result<Option<Successor>, DataDirError> {
-    let mut data_dir = DataDir::open_existing(dir)?;
-    let Some(successor) = data_dir.successor() else { return Ok(None) };
-    data_dir.set_successor(Successor { is_overruled: true, ..successor.clone() })?;
-    Ok(Some(successor))
+/// A stopped node that does not serve because of a recovery.
+#[derive(Debug)]
+pub struct SupersededNode {
+    data_dir: DataDir,
+    pub successor: Successor,
+}
+
+impl SupersededNode {
+    /// Returns `None` if the node has not found a recovery.
+    ///
+    /// # Errors
+    /// Fails if the data directory is in use or cannot be read.
+    pub fn open(dir: &Path) -> Result<Option<SupersededNode>, DataDirError> {
+        let data_dir = DataDir::open_existing(dir)?;
+        Ok(data_dir.successor().map(|successor| SupersededNode { data_dir, successor }))
+    }
+
+    /// Makes the node ignore its successor.
+    ///
+    /// # Errors
+    /// Fails if the data directory cannot be written.
+    pub fn reinstate(mut self) -> Result<(), DataDirError> {
+        self.data_dir.set_successor(Successor { is_overruled: true, ..self.successor })
+    }
 }
 
 /// Returns whether `address` accepts TCP connections.

@@ -106,6 +106,11 @@ pub enum NodeError {
          and two clusters would run the same jobs"
     )]
     Superseded { cluster_id: String, node: String },
+    #[error(
+        "this node does not serve, because it was recovered, but the former member {node} leads cluster {cluster_id}, and two \
+         clusters would run the same jobs"
+    )]
+    FormerClusterLeads { cluster_id: String, node: String },
 }
 
 /// A handle to a running JobTracker. Clones refer to the same node.
@@ -169,7 +174,7 @@ struct Shared {
     #[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only its lock matters"))]
     data_dir: Arc<Mutex<DataDir>>,
     #[cfg(feature = "server")]
-    running_successor: Mutex<Option<(String, String)>>,
+    rival: Mutex<Option<raftsman_raft::Rival>>,
     client_addr: SocketAddr,
     peer_addr: SocketAddr,
     stopping: CancellationToken,
@@ -327,7 +332,7 @@ impl JobTracker {
             forward_tickets: ForwardTickets::default(),
             data_dir,
             #[cfg(feature = "server")]
-            running_successor: Mutex::default(),
+            rival: Mutex::default(),
             client_addr,
             peer_addr,
             stopping: CancellationToken::new(),

@@ -1,12 +1,12 @@
-//! Keeps the lost nodes of a recovered cluster from leading beside it when they return.
+//! Keeps a recovered cluster and the nodes that it has left behind from leading beside each other.
 //!
-//! A starting node asks the members before it serves. It stops if one of them was recovered and its own cluster has no leader.
-//! A cluster that has a leader continues and raises an alarm, because the recovery may have been a drill.
+//! A starting node asks the others before it serves. Unless its own cluster has a leader, it stops if a member was recovered, or if the
+//! cluster that it was recovered from has a leader. Two clusters that both run only raise an alarm, because either may be the real one.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftsman_raft::MemberSurvey;
+use raftsman_raft::{MemberSurvey, Rival};
 use raftsman_storage::{DataDir, StoreError, Successor, blocking};
 
 use super::{JobTracker, NodeError};
@@ -32,14 +32,17 @@ impl JobTracker {
         let survey = self.raft().survey_members(SURVEY_TIMEOUT, |survey| survey.has_leader).await;
         let data_dir = Arc::clone(&self.shared.data_dir);
         let overruled = data_dir.lock().successor().map(|successor| successor.cluster_id);
-        let found = survey.successors.iter().find(|(cluster_id, _)| Some(cluster_id) != overruled.as_ref());
-        if !survey.has_leader
-            && let Some((cluster_id, node)) = found.cloned()
-        {
-            let successor =
-                Successor { cluster_id: cluster_id.clone(), node: node.clone(), is_overruled: false };
-            data_dir.lock().set_successor(successor).map_err(StoreError::from)?;
-            return Err(NodeError::Superseded { cluster_id, node });
+        if !survey.has_leader {
+            let found = survey.successors.into_iter().find(|it| Some(&it.cluster_id) != overruled.as_ref());
+            if let Some(Rival { cluster_id, node }) = found {
+                let successor =
+                    Successor { cluster_id: cluster_id.clone(), node: node.clone(), is_overruled: false };
+                data_dir.lock().set_successor(successor).map_err(StoreError::from)?;
+                return Err(NodeError::Superseded { cluster_id, node });
+            }
+            if let Some(Rival { cluster_id, node }) = survey.former_leader {
+                return Err(NodeError::FormerClusterLeads { cluster_id, node });
+            }
         }
         self.raft().begin_serving();
         tokio::spawn(self.stopping().clone().run_until_cancelled_owned(keep_asking(self.clone())));
@@ -53,9 +56,9 @@ impl JobTracker {
         self.shared.stopped.cancel();
     }
 
-    /// The id of a cluster that was recovered from this one and runs beside it, and the name of a node of that cluster.
-    pub(crate) fn running_successor(&self) -> Option<(String, String)> {
-        self.shared.running_successor.lock().clone()
+    /// A node of a cluster that a recovery has split from this one, if that runs too.
+    pub(crate) fn rival(&self) -> Option<Rival> {
+        self.shared.rival.lock().clone()
     }
 }
 
@@ -64,9 +67,9 @@ async fn keep_asking(tracker: JobTracker) {
     let mut ticker = tracker.raft().ticker(SURVEY_INTERVAL);
     loop {
         ticker.tick().await;
-        let MemberSurvey { successors, predecessors, .. } =
+        let MemberSurvey { successors, former_leader, predecessors, .. } =
             tracker.raft().survey_members(SURVEY_TIMEOUT, |_| false).await;
-        *tracker.shared.running_successor.lock() = successors.into_iter().min();
+        *tracker.shared.rival.lock() = successors.into_iter().min().or(former_leader);
         // A node that has joined since the recovery must be able to answer too.
         if !has_predecessors && !predecessors.is_empty() {
             tracker.raft().set_predecessors(predecessors.clone());

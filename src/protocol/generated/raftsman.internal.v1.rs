@@ -140,6 +140,9 @@ pub struct HandshakeResponse {
     /// True if the node serves as the leader of its cluster, and a majority follows it.
     #[prost(bool, tag = "9")]
     pub leads: bool,
+    /// The peer addresses of the members that those recoveries have left behind.
+    #[prost(string, repeated, tag = "10")]
+    pub former_members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Request message for PeerService.Probe.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -160,7 +163,10 @@ pub struct ProbeResponse {
     pub wall_ms: u64,
     /// The reason for each call that failed, by node id.
     #[prost(btree_map = "uint64, string", tag = "2")]
-    pub failures: ::prost::alloc::collections::BTreeMap<u64, ::prost::alloc::string::String>,
+    pub failures: ::prost::alloc::collections::BTreeMap<
+        u64,
+        ::prost::alloc::string::String,
+    >,
 }
 /// A Raft AppendEntries request.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -690,8 +696,10 @@ pub struct StandingResponse {
     pub local_alarms: ::prost::bytes::Bytes,
     /// The error of the node's last delivery to each notification target that failed, by the target's name.
     #[prost(btree_map = "string, string", tag = "16")]
-    pub target_errors:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub target_errors: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// A node's judgement of itself. Each duration is in milliseconds, and is set only while the node has that problem.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -837,10 +845,10 @@ pub mod peer_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Raft consensus and the supporting calls between JobTrackers.
     #[derive(Debug, Clone)]
     pub struct PeerServiceClient<T> {
@@ -872,18 +880,22 @@ pub mod peer_service_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> PeerServiceClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> PeerServiceClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             PeerServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -922,14 +934,26 @@ pub mod peer_service_client {
         pub async fn handshake(
             &mut self,
             request: impl tonic::IntoRequest<super::HandshakeRequest>,
-        ) -> std::result::Result<tonic::Response<super::HandshakeResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::HandshakeResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/Handshake");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/Handshake",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Handshake"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.internal.v1.PeerService", "Handshake"),
+                );
             raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Tests the connections to and from a node that is about to join.
@@ -940,10 +964,17 @@ pub mod peer_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/Probe");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/Probe",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Probe"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Probe"));
             raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Sends a single AppendEntries request. Used for heartbeats, which have a dedicated connection.
@@ -954,16 +985,25 @@ pub mod peer_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/Append");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/Append",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Append"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Append"));
             raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Pipelines AppendEntries requests. Responses arrive in request order.
         pub async fn stream_append(
             &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::StreamAppendRequest>,
+            request: impl tonic::IntoStreamingRequest<
+                Message = super::StreamAppendRequest,
+            >,
         ) -> std::result::Result<
             tonic::Response<tonic::codec::Streaming<super::StreamAppendResponse>>,
             tonic::Status,
@@ -971,11 +1011,20 @@ pub mod peer_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/StreamAppend");
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/StreamAppend",
+            );
             let mut req = request.into_streaming_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "StreamAppend"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.internal.v1.PeerService", "StreamAppend"),
+                );
             self.inner.streaming(req, path, codec).await
         }
         /// Requests a vote for a candidate.
@@ -986,71 +1035,125 @@ pub mod peer_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/Vote");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/Vote",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Vote"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Vote"));
             raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Asks whether the node would grant a vote (Raft pre-vote). Changes no state.
         pub async fn pre_vote(
             &mut self,
             request: impl tonic::IntoRequest<super::PreVoteRequest>,
-        ) -> std::result::Result<tonic::Response<super::PreVoteResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::PreVoteResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/PreVote");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/PreVote",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "PreVote"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "PreVote"));
             raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Transfers a snapshot of the whole state. The stream starts with a header and ends with an end marker.
         pub async fn install_snapshot(
             &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::InstallSnapshotRequest>,
-        ) -> std::result::Result<tonic::Response<super::InstallSnapshotResponse>, tonic::Status> {
+            request: impl tonic::IntoStreamingRequest<
+                Message = super::InstallSnapshotRequest,
+            >,
+        ) -> std::result::Result<
+            tonic::Response<super::InstallSnapshotResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/InstallSnapshot");
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/InstallSnapshot",
+            );
             let mut req = request.into_streaming_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "InstallSnapshot"));
+                .insert(
+                    GrpcMethod::new(
+                        "raftsman.internal.v1.PeerService",
+                        "InstallSnapshot",
+                    ),
+                );
             self.inner.client_streaming(req, path, codec).await
         }
         /// Asks an unresponsive member whether it has damaged files. Called by the leader.
         pub async fn check_repair(
             &mut self,
             request: impl tonic::IntoRequest<super::CheckRepairRequest>,
-        ) -> std::result::Result<tonic::Response<super::CheckRepairResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::CheckRepairResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/CheckRepair");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/CheckRepair",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "CheckRepair"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.internal.v1.PeerService", "CheckRepair"),
+                );
             raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Transfers leadership to another node. Called by the leader.
         pub async fn transfer_leader(
             &mut self,
             request: impl tonic::IntoRequest<super::TransferLeaderRequest>,
-        ) -> std::result::Result<tonic::Response<super::TransferLeaderResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::TransferLeaderResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path =
-                http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/TransferLeader");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/TransferLeader",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "TransferLeader"));
+                .insert(
+                    GrpcMethod::new("raftsman.internal.v1.PeerService", "TransferLeader"),
+                );
             raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the log index that a linearizable read must wait for. The leader responds after it has confirmed its
@@ -1058,56 +1161,100 @@ pub mod peer_service_client {
         pub async fn read_index(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadIndexRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReadIndexResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ReadIndexResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/ReadIndex");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/ReadIndex",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "ReadIndex"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.internal.v1.PeerService", "ReadIndex"),
+                );
             raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Forwards a command from a follower to the leader. A command is forwarded at most one hop.
         pub async fn forward(
             &mut self,
             request: impl tonic::IntoRequest<super::ForwardRequest>,
-        ) -> std::result::Result<tonic::Response<super::ForwardResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ForwardResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/Forward");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/Forward",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Forward"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Forward"));
             raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Announces a call that this JobTracker is about to relay to the client port on behalf of a client.
         pub async fn announce(
             &mut self,
             request: impl tonic::IntoRequest<super::AnnounceRequest>,
-        ) -> std::result::Result<tonic::Response<super::AnnounceResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::AnnounceResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/Announce");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/Announce",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Announce"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Announce"));
             raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the node's status for `raftsman cluster status`.
         pub async fn peer_status(
             &mut self,
             request: impl tonic::IntoRequest<super::PeerStatusRequest>,
-        ) -> std::result::Result<tonic::Response<super::PeerStatusResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::PeerStatusResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/PeerStatus");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/PeerStatus",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "PeerStatus"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.internal.v1.PeerService", "PeerStatus"),
+                );
             raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the node's vote and log position. After a leader fails, the remaining nodes compare these to choose the
@@ -1115,14 +1262,24 @@ pub mod peer_service_client {
         pub async fn standing(
             &mut self,
             request: impl tonic::IntoRequest<super::StandingRequest>,
-        ) -> std::result::Result<tonic::Response<super::StandingResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::StandingResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/Standing");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/Standing",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Standing"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Standing"));
             raftsman_protocol::unary::ask(&mut self.inner, req, path).await
         }
         /// Opens a stream that each follower keeps open to the leader. A broken stream indicates that the leader's process may
@@ -1130,16 +1287,25 @@ pub mod peer_service_client {
         pub async fn watch(
             &mut self,
             request: impl tonic::IntoRequest<super::WatchRequest>,
-        ) -> std::result::Result<tonic::Response<tonic::codec::Streaming<super::WatchResponse>>, tonic::Status>
-        {
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::WatchResponse>>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/raftsman.internal.v1.PeerService/Watch");
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/Watch",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Watch"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Watch"));
             self.inner.server_streaming(req, path, codec).await
         }
     }
@@ -1152,7 +1318,7 @@ pub mod peer_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with PeerServiceServer.
@@ -1161,118 +1327,119 @@ pub mod peer_service_server {
         fn handshake(
             &self,
             request: tonic::Request<super::HandshakeRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::HandshakeResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::HandshakeResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Tests the connections to and from a node that is about to join.
         fn probe(
             &self,
             request: tonic::Request<super::ProbeRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ProbeResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ProbeResponse>, tonic::Status>> + std::marker::Send;
         /// Sends a single AppendEntries request. Used for heartbeats, which have a dedicated connection.
         fn append(
             &self,
             request: tonic::Request<super::AppendRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::AppendResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::AppendResponse>, tonic::Status>> + std::marker::Send;
         /// Server streaming response type for the StreamAppend method.
         type StreamAppendStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::StreamAppendResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Pipelines AppendEntries requests. Responses arrive in request order.
         fn stream_append(
             &self,
             request: tonic::Request<tonic::Streaming<super::StreamAppendRequest>>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<Self::StreamAppendStream>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<Self::StreamAppendStream>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Requests a vote for a candidate.
         fn vote(
             &self,
             request: tonic::Request<super::VoteRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::VoteResponse>, tonic::Status>>
-        + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::VoteResponse>, tonic::Status>> + std::marker::Send;
         /// Asks whether the node would grant a vote (Raft pre-vote). Changes no state.
         fn pre_vote(
             &self,
             request: tonic::Request<super::PreVoteRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::PreVoteResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::PreVoteResponse>, tonic::Status>> + std::marker::Send;
         /// Transfers a snapshot of the whole state. The stream starts with a header and ends with an end marker.
         fn install_snapshot(
             &self,
             request: tonic::Request<tonic::Streaming<super::InstallSnapshotRequest>>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::InstallSnapshotResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::InstallSnapshotResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Asks an unresponsive member whether it has damaged files. Called by the leader.
         fn check_repair(
             &self,
             request: tonic::Request<super::CheckRepairRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::CheckRepairResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::CheckRepairResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Transfers leadership to another node. Called by the leader.
         fn transfer_leader(
             &self,
             request: tonic::Request<super::TransferLeaderRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::TransferLeaderResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::TransferLeaderResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns the log index that a linearizable read must wait for. The leader responds after it has confirmed its
         /// leadership with a majority.
         fn read_index(
             &self,
             request: tonic::Request<super::ReadIndexRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ReadIndexResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ReadIndexResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Forwards a command from a follower to the leader. A command is forwarded at most one hop.
         fn forward(
             &self,
             request: tonic::Request<super::ForwardRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ForwardResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ForwardResponse>, tonic::Status>> + std::marker::Send;
         /// Announces a call that this JobTracker is about to relay to the client port on behalf of a client.
         fn announce(
             &self,
             request: tonic::Request<super::AnnounceRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::AnnounceResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::AnnounceResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns the node's status for `raftsman cluster status`.
         fn peer_status(
             &self,
             request: tonic::Request<super::PeerStatusRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::PeerStatusResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::PeerStatusResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns the node's vote and log position. After a leader fails, the remaining nodes compare these to choose the
         /// first candidate.
         fn standing(
             &self,
             request: tonic::Request<super::StandingRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::StandingResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::StandingResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Server streaming response type for the Watch method.
         type WatchStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::WatchResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Opens a stream that each follower keeps open to the leader. A broken stream indicates that the leader's process may
         /// have exited.
         fn watch(
             &self,
             request: tonic::Request<super::WatchRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::WatchStream>, tonic::Status>>
-        + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::WatchStream>, tonic::Status>> + std::marker::Send;
     }
     /// Raft consensus and the supporting calls between JobTrackers.
     #[derive(Debug)]
@@ -1296,7 +1463,10 @@ pub mod peer_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -1340,7 +1510,10 @@ pub mod peer_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -1348,12 +1521,23 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/Handshake" => {
                     #[allow(non_camel_case_types)]
                     struct HandshakeSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::UnaryService<super::HandshakeRequest> for HandshakeSvc<T> {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::UnaryService<super::HandshakeRequest>
+                    for HandshakeSvc<T> {
                         type Response = super::HandshakeResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::HandshakeRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::HandshakeRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::handshake(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::handshake(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1382,12 +1566,21 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/Probe" => {
                     #[allow(non_camel_case_types)]
                     struct ProbeSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::UnaryService<super::ProbeRequest> for ProbeSvc<T> {
+                    impl<T: PeerService> tonic::server::UnaryService<super::ProbeRequest>
+                    for ProbeSvc<T> {
                         type Response = super::ProbeResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ProbeRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ProbeRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::probe(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::probe(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1416,12 +1609,23 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/Append" => {
                     #[allow(non_camel_case_types)]
                     struct AppendSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::UnaryService<super::AppendRequest> for AppendSvc<T> {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::UnaryService<super::AppendRequest>
+                    for AppendSvc<T> {
                         type Response = super::AppendResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::AppendRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AppendRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::append(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::append(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1450,16 +1654,26 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/StreamAppend" => {
                     #[allow(non_camel_case_types)]
                     struct StreamAppendSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::StreamingService<super::StreamAppendRequest> for StreamAppendSvc<T> {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::StreamingService<super::StreamAppendRequest>
+                    for StreamAppendSvc<T> {
                         type Response = super::StreamAppendResponse;
                         type ResponseStream = T::StreamAppendStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::StreamAppendRequest>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::StreamAppendRequest>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::stream_append(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::stream_append(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1488,12 +1702,21 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/Vote" => {
                     #[allow(non_camel_case_types)]
                     struct VoteSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::UnaryService<super::VoteRequest> for VoteSvc<T> {
+                    impl<T: PeerService> tonic::server::UnaryService<super::VoteRequest>
+                    for VoteSvc<T> {
                         type Response = super::VoteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::VoteRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::VoteRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::vote(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::vote(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1522,12 +1745,23 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/PreVote" => {
                     #[allow(non_camel_case_types)]
                     struct PreVoteSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::UnaryService<super::PreVoteRequest> for PreVoteSvc<T> {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::UnaryService<super::PreVoteRequest>
+                    for PreVoteSvc<T> {
                         type Response = super::PreVoteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::PreVoteRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PreVoteRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::pre_vote(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::pre_vote(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1556,18 +1790,26 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/InstallSnapshot" => {
                     #[allow(non_camel_case_types)]
                     struct InstallSnapshotSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::ClientStreamingService<super::InstallSnapshotRequest>
-                        for InstallSnapshotSvc<T>
-                    {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::ClientStreamingService<
+                        super::InstallSnapshotRequest,
+                    > for InstallSnapshotSvc<T> {
                         type Response = super::InstallSnapshotResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::InstallSnapshotRequest>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::InstallSnapshotRequest>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as PeerService>::install_snapshot(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::install_snapshot(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1596,15 +1838,23 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/CheckRepair" => {
                     #[allow(non_camel_case_types)]
                     struct CheckRepairSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::UnaryService<super::CheckRepairRequest> for CheckRepairSvc<T> {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::UnaryService<super::CheckRepairRequest>
+                    for CheckRepairSvc<T> {
                         type Response = super::CheckRepairResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::CheckRepairRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::check_repair(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::check_repair(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1633,16 +1883,23 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/TransferLeader" => {
                     #[allow(non_camel_case_types)]
                     struct TransferLeaderSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::UnaryService<super::TransferLeaderRequest> for TransferLeaderSvc<T> {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::UnaryService<super::TransferLeaderRequest>
+                    for TransferLeaderSvc<T> {
                         type Response = super::TransferLeaderResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::TransferLeaderRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as PeerService>::transfer_leader(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::transfer_leader(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1671,12 +1928,23 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/ReadIndex" => {
                     #[allow(non_camel_case_types)]
                     struct ReadIndexSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::UnaryService<super::ReadIndexRequest> for ReadIndexSvc<T> {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::UnaryService<super::ReadIndexRequest>
+                    for ReadIndexSvc<T> {
                         type Response = super::ReadIndexResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ReadIndexRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadIndexRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::read_index(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::read_index(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1705,12 +1973,23 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/Forward" => {
                     #[allow(non_camel_case_types)]
                     struct ForwardSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::UnaryService<super::ForwardRequest> for ForwardSvc<T> {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::UnaryService<super::ForwardRequest>
+                    for ForwardSvc<T> {
                         type Response = super::ForwardResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ForwardRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ForwardRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::forward(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::forward(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1739,12 +2018,23 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/Announce" => {
                     #[allow(non_camel_case_types)]
                     struct AnnounceSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::UnaryService<super::AnnounceRequest> for AnnounceSvc<T> {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::UnaryService<super::AnnounceRequest>
+                    for AnnounceSvc<T> {
                         type Response = super::AnnounceResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::AnnounceRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AnnounceRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::announce(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::announce(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1773,15 +2063,23 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/PeerStatus" => {
                     #[allow(non_camel_case_types)]
                     struct PeerStatusSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::UnaryService<super::PeerStatusRequest> for PeerStatusSvc<T> {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::UnaryService<super::PeerStatusRequest>
+                    for PeerStatusSvc<T> {
                         type Response = super::PeerStatusResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PeerStatusRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::peer_status(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::peer_status(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1810,12 +2108,23 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/Standing" => {
                     #[allow(non_camel_case_types)]
                     struct StandingSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::UnaryService<super::StandingRequest> for StandingSvc<T> {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::UnaryService<super::StandingRequest>
+                    for StandingSvc<T> {
                         type Response = super::StandingResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::StandingRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StandingRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::standing(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::standing(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1844,13 +2153,24 @@ pub mod peer_service_server {
                 "/raftsman.internal.v1.PeerService/Watch" => {
                     #[allow(non_camel_case_types)]
                     struct WatchSvc<T: PeerService>(pub Arc<T>);
-                    impl<T: PeerService> tonic::server::ServerStreamingService<super::WatchRequest> for WatchSvc<T> {
+                    impl<
+                        T: PeerService,
+                    > tonic::server::ServerStreamingService<super::WatchRequest>
+                    for WatchSvc<T> {
                         type Response = super::WatchResponse;
                         type ResponseStream = T::WatchStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::WatchRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WatchRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as PeerService>::watch(&inner, request).await };
+                            let fut = async move {
+                                <T as PeerService>::watch(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1876,13 +2196,25 @@ pub mod peer_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }

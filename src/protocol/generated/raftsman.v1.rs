@@ -131,8 +131,10 @@ pub struct Job {
     pub payload: ::prost::bytes::Bytes,
     /// String parameters. At most 128 entries, and at most 64 KiB of names and values in total.
     #[prost(btree_map = "string, string", tag = "6")]
-    pub params:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// The priority. Jobs with a smaller number run first. Defaults to 100.
     #[prost(int32, optional, tag = "7")]
     pub priority: ::core::option::Option<i32>,
@@ -170,8 +172,10 @@ pub struct Job {
     /// Parameters that only the executing TaskTracker receives, merged into `params`. Reads never return them. They count
     /// toward the limits of `params`, and override a parameter with the same name.
     #[prost(btree_map = "string, string", tag = "23")]
-    pub secret_params:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub secret_params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// What the job is for. At most 1,024 bytes.
     #[prost(string, tag = "24")]
     pub description: ::prost::alloc::string::String,
@@ -202,8 +206,10 @@ pub struct Job {
     pub tolerate: i32,
     /// The labels that a TaskTracker must have to execute the job. At most 8.
     #[prost(btree_map = "string, string", tag = "35")]
-    pub labels:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// Jobs with the same key and labels run on the same TaskTracker while it is online. At most 256 bytes.
     #[prost(string, tag = "36")]
     pub sticky_key: ::prost::alloc::string::String,
@@ -433,8 +439,10 @@ pub struct Step {
     pub payload_from: ::prost::alloc::string::String,
     /// Parameters that are added to those of the workflow, replacing those with the same name.
     #[prost(btree_map = "string, string", tag = "7")]
-    pub params:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// The priority. Defaults to that of the workflow.
     #[prost(int32, optional, tag = "8")]
     pub priority: ::core::option::Option<i32>,
@@ -468,8 +476,10 @@ pub struct Step {
     /// The labels that a TaskTracker must have. If empty, a step in the workflow's node group requires the workflow's
     /// labels.
     #[prost(btree_map = "string, string", tag = "24")]
-    pub labels:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// If true, the key of each item, or otherwise the workflow's `sticky_key`, is the sticky key of the child.
     #[prost(bool, tag = "25")]
     pub sticky: bool,
@@ -664,8 +674,10 @@ pub struct RunOverrides {
     /// Parameters that are added to the job's `params`, replacing those with the same name. They cannot replace a secret
     /// parameter.
     #[prost(btree_map = "string, string", tag = "3")]
-    pub params:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// The kind that `payload` is meant for. If it is set, the job must have it, and a command keeps the `shell`, `env` and `dir` of the
     /// job unless it has its own. Responses omit it.
     #[prost(string, tag = "4")]
@@ -4173,10 +4185,10 @@ pub mod job_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Submits, manages and reads jobs.
     ///
     /// Errors carry a google.rpc.ErrorInfo with the domain `raftsman` and one of the reasons in `raftsman help errors`. The
@@ -4213,18 +4225,22 @@ pub mod job_service_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> JobServiceClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> JobServiceClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             JobServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -4263,28 +4279,48 @@ pub mod job_service_client {
         pub async fn open_client(
             &mut self,
             request: impl tonic::IntoRequest<super::OpenClientRequest>,
-        ) -> std::result::Result<tonic::Response<super::OpenClientResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::OpenClientResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/OpenClient");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/OpenClient",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "OpenClient"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "OpenClient"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Submits one job. The call fails if the job is rejected.
         pub async fn submit_job(
             &mut self,
             request: impl tonic::IntoRequest<super::SubmitJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::SubmitJobResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SubmitJobResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/SubmitJob");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/SubmitJob",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "SubmitJob"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "SubmitJob"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Submits a batch of jobs. Each job has its own result. A batch holds at most 10,000 jobs and 4 MiB.
@@ -4295,10 +4331,17 @@ pub mod job_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/Submit");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/Submit",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "Submit"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "Submit"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Cancels a job. The outcome indicates whether the job had started or finished.
@@ -4309,10 +4352,17 @@ pub mod job_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/Cancel");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/Cancel",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "Cancel"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "Cancel"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Stops a run that is executing. The TaskTracker first asks the execution to stop, and kills it after a grace period.
@@ -4320,14 +4370,24 @@ pub mod job_service_client {
         pub async fn terminate(
             &mut self,
             request: impl tonic::IntoRequest<super::TerminateRequest>,
-        ) -> std::result::Result<tonic::Response<super::TerminateResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::TerminateResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/Terminate");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/Terminate",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "Terminate"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "Terminate"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Retries a finished run as a new run with the same scheduled time. If the request identifies a job, retries its last
@@ -4339,10 +4399,17 @@ pub mod job_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/Retry");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/Retry",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "Retry"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "Retry"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Removes a dead run from the dead queue without running it. The run stays in the history, and its job does not change.
@@ -4351,28 +4418,48 @@ pub mod job_service_client {
         pub async fn dismiss_run(
             &mut self,
             request: impl tonic::IntoRequest<super::DismissRunRequest>,
-        ) -> std::result::Result<tonic::Response<super::DismissRunResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::DismissRunResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/DismissRun");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/DismissRun",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "DismissRun"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "DismissRun"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Suspends a job. Running executions finish, but nothing else is dispatched until the job is resumed.
         pub async fn suspend(
             &mut self,
             request: impl tonic::IntoRequest<super::SuspendRequest>,
-        ) -> std::result::Result<tonic::Response<super::SuspendResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SuspendResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/Suspend");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/Suspend",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "Suspend"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "Suspend"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Resumes a suspended job. Occurrences that became due during the suspension are skipped.
@@ -4383,10 +4470,17 @@ pub mod job_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/Resume");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/Resume",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "Resume"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "Resume"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Runs a job immediately. This works regardless of the schedule, even if the job is suspended, and does not change
@@ -4394,14 +4488,24 @@ pub mod job_service_client {
         pub async fn trigger(
             &mut self,
             request: impl tonic::IntoRequest<super::TriggerRequest>,
-        ) -> std::result::Result<tonic::Response<super::TriggerResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::TriggerResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/Trigger");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/Trigger",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "Trigger"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "Trigger"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Deletes a job and its run history. Waiting runs are cancelled. A job cannot be deleted while a run is executing.
@@ -4412,10 +4516,17 @@ pub mod job_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/Delete");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/Delete",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "Delete"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "Delete"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Updates an active job atomically, creating its next revision. Runs that have not been dispatched use the new
@@ -4428,10 +4539,17 @@ pub mod job_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/Update");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/Update",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "Update"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "Update"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns a job.
@@ -4442,52 +4560,89 @@ pub mod job_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/GetJob");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/GetJob",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "GetJob"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "GetJob"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists all jobs, or the contents of one queue in that queue's order.
         pub async fn list_jobs(
             &mut self,
             request: impl tonic::IntoRequest<super::ListJobsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListJobsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListJobsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/ListJobs");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/ListJobs",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "ListJobs"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "ListJobs"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the queue sizes and counters of each node group.
         pub async fn count_jobs(
             &mut self,
             request: impl tonic::IntoRequest<super::CountJobsRequest>,
-        ) -> std::result::Result<tonic::Response<super::CountJobsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::CountJobsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/CountJobs");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/CountJobs",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "CountJobs"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "CountJobs"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists a job's run history. Every scheduled occurrence is recorded exactly once.
         pub async fn list_runs(
             &mut self,
             request: impl tonic::IntoRequest<super::ListRunsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListRunsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListRunsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/ListRuns");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/ListRuns",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "ListRuns"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "ListRuns"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns a run.
@@ -4498,10 +4653,17 @@ pub mod job_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/GetRun");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/GetRun",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "GetRun"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "GetRun"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Waits until a job or run finishes, or until the timeout expires.
@@ -4512,52 +4674,89 @@ pub mod job_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/Wait");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/Wait",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "Wait"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "Wait"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Waits until at least one of many jobs or runs finishes, or until the timeout expires.
         pub async fn wait_many(
             &mut self,
             request: impl tonic::IntoRequest<super::WaitManyRequest>,
-        ) -> std::result::Result<tonic::Response<super::WaitManyResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::WaitManyResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/WaitMany");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/WaitMany",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "WaitMany"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "WaitMany"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the job log entries of a job or run.
         pub async fn get_logs(
             &mut self,
             request: impl tonic::IntoRequest<super::GetLogsRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetLogsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::GetLogsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/GetLogs");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/GetLogs",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "GetLogs"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "GetLogs"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Searches the job log of all jobs.
         pub async fn search_logs(
             &mut self,
             request: impl tonic::IntoRequest<super::SearchLogsRequest>,
-        ) -> std::result::Result<tonic::Response<super::SearchLogsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SearchLogsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/SearchLogs");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/SearchLogs",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "SearchLogs"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "SearchLogs"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Streams new job log entries in the order of the replicated log. Each JobTracker streams the entries that it has
@@ -4572,11 +4771,18 @@ pub mod job_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobService/TailLogs");
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/TailLogs",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobService", "TailLogs"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "TailLogs"));
             self.inner.server_streaming(req, path, codec).await
         }
     }
@@ -4590,7 +4796,7 @@ pub mod job_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with JobServiceServer.
@@ -4599,168 +4805,153 @@ pub mod job_service_server {
         fn open_client(
             &self,
             request: tonic::Request<super::OpenClientRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::OpenClientResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::OpenClientResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Submits one job. The call fails if the job is rejected.
         fn submit_job(
             &self,
             request: tonic::Request<super::SubmitJobRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SubmitJobResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::SubmitJobResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Submits a batch of jobs. Each job has its own result. A batch holds at most 10,000 jobs and 4 MiB.
         fn submit(
             &self,
             request: tonic::Request<super::SubmitRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>> + std::marker::Send;
         /// Cancels a job. The outcome indicates whether the job had started or finished.
         fn cancel(
             &self,
             request: tonic::Request<super::CancelRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::CancelResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::CancelResponse>, tonic::Status>> + std::marker::Send;
         /// Stops a run that is executing. The TaskTracker first asks the execution to stop, and kills it after a grace period.
         /// The run is not retried.
         fn terminate(
             &self,
             request: tonic::Request<super::TerminateRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::TerminateResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::TerminateResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Retries a finished run as a new run with the same scheduled time. If the request identifies a job, retries its last
         /// dead run, unless that run was already retried or dismissed.
         fn retry(
             &self,
             request: tonic::Request<super::RetryRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::RetryResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::RetryResponse>, tonic::Status>> + std::marker::Send;
         /// Removes a dead run from the dead queue without running it. The run stays in the history, and its job does not change.
         /// If the request identifies a job, dismisses its last dead run. It also closes the failure of a run that failed, was
         /// skipped or has an unknown outcome.
         fn dismiss_run(
             &self,
             request: tonic::Request<super::DismissRunRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::DismissRunResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::DismissRunResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Suspends a job. Running executions finish, but nothing else is dispatched until the job is resumed.
         fn suspend(
             &self,
             request: tonic::Request<super::SuspendRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SuspendResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::SuspendResponse>, tonic::Status>> + std::marker::Send;
         /// Resumes a suspended job. Occurrences that became due during the suspension are skipped.
         fn resume(
             &self,
             request: tonic::Request<super::ResumeRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ResumeResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ResumeResponse>, tonic::Status>> + std::marker::Send;
         /// Runs a job immediately. This works regardless of the schedule, even if the job is suspended, and does not change
         /// the schedule.
         fn trigger(
             &self,
             request: tonic::Request<super::TriggerRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::TriggerResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::TriggerResponse>, tonic::Status>> + std::marker::Send;
         /// Deletes a job and its run history. Waiting runs are cancelled. A job cannot be deleted while a run is executing.
         fn delete(
             &self,
             request: tonic::Request<super::DeleteRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::DeleteResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::DeleteResponse>, tonic::Status>> + std::marker::Send;
         /// Updates an active job atomically, creating its next revision. Runs that have not been dispatched use the new
         /// revision. Running executions keep their revision, and retries use the latest one. A one-shot workflow that is dead
         /// or failed can also be updated, before it is retried.
         fn update(
             &self,
             request: tonic::Request<super::UpdateRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::UpdateResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::UpdateResponse>, tonic::Status>> + std::marker::Send;
         /// Returns a job.
         fn get_job(
             &self,
             request: tonic::Request<super::GetJobRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetJobResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GetJobResponse>, tonic::Status>> + std::marker::Send;
         /// Lists all jobs, or the contents of one queue in that queue's order.
         fn list_jobs(
             &self,
             request: tonic::Request<super::ListJobsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListJobsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListJobsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns the queue sizes and counters of each node group.
         fn count_jobs(
             &self,
             request: tonic::Request<super::CountJobsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::CountJobsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::CountJobsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists a job's run history. Every scheduled occurrence is recorded exactly once.
         fn list_runs(
             &self,
             request: tonic::Request<super::ListRunsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListRunsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListRunsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns a run.
         fn get_run(
             &self,
             request: tonic::Request<super::GetRunRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetRunResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GetRunResponse>, tonic::Status>> + std::marker::Send;
         /// Waits until a job or run finishes, or until the timeout expires.
         fn wait(
             &self,
             request: tonic::Request<super::WaitRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::WaitResponse>, tonic::Status>>
-        + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::WaitResponse>, tonic::Status>> + std::marker::Send;
         /// Waits until at least one of many jobs or runs finishes, or until the timeout expires.
         fn wait_many(
             &self,
             request: tonic::Request<super::WaitManyRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::WaitManyResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::WaitManyResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns the job log entries of a job or run.
         fn get_logs(
             &self,
             request: tonic::Request<super::GetLogsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetLogsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GetLogsResponse>, tonic::Status>> + std::marker::Send;
         /// Searches the job log of all jobs.
         fn search_logs(
             &self,
             request: tonic::Request<super::SearchLogsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SearchLogsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::SearchLogsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Server streaming response type for the TailLogs method.
         type TailLogsStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::TailLogsResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Streams new job log entries in the order of the replicated log. Each JobTracker streams the entries that it has
         /// applied. If the stream ends, resume it on any JobTracker with the last token.
         fn tail_logs(
             &self,
             request: tonic::Request<super::TailLogsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<Self::TailLogsStream>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::TailLogsStream>, tonic::Status>> + std::marker::Send;
     }
     /// Submits, manages and reads jobs.
     ///
@@ -4789,7 +4980,10 @@ pub mod job_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -4833,7 +5027,10 @@ pub mod job_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -4841,15 +5038,23 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/OpenClient" => {
                     #[allow(non_camel_case_types)]
                     struct OpenClientSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::OpenClientRequest> for OpenClientSvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::OpenClientRequest>
+                    for OpenClientSvc<T> {
                         type Response = super::OpenClientResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::OpenClientRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::open_client(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::open_client(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4878,12 +5083,23 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/SubmitJob" => {
                     #[allow(non_camel_case_types)]
                     struct SubmitJobSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::SubmitJobRequest> for SubmitJobSvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::SubmitJobRequest>
+                    for SubmitJobSvc<T> {
                         type Response = super::SubmitJobResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::SubmitJobRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SubmitJobRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::submit_job(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::submit_job(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4912,12 +5128,21 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/Submit" => {
                     #[allow(non_camel_case_types)]
                     struct SubmitSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::SubmitRequest> for SubmitSvc<T> {
+                    impl<T: JobService> tonic::server::UnaryService<super::SubmitRequest>
+                    for SubmitSvc<T> {
                         type Response = super::SubmitResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::SubmitRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SubmitRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::submit(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::submit(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4946,12 +5171,21 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/Cancel" => {
                     #[allow(non_camel_case_types)]
                     struct CancelSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::CancelRequest> for CancelSvc<T> {
+                    impl<T: JobService> tonic::server::UnaryService<super::CancelRequest>
+                    for CancelSvc<T> {
                         type Response = super::CancelResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::CancelRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CancelRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::cancel(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::cancel(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4980,12 +5214,23 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/Terminate" => {
                     #[allow(non_camel_case_types)]
                     struct TerminateSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::TerminateRequest> for TerminateSvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::TerminateRequest>
+                    for TerminateSvc<T> {
                         type Response = super::TerminateResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::TerminateRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TerminateRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::terminate(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::terminate(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5014,12 +5259,21 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/Retry" => {
                     #[allow(non_camel_case_types)]
                     struct RetrySvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::RetryRequest> for RetrySvc<T> {
+                    impl<T: JobService> tonic::server::UnaryService<super::RetryRequest>
+                    for RetrySvc<T> {
                         type Response = super::RetryResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::RetryRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RetryRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::retry(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::retry(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5048,15 +5302,23 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/DismissRun" => {
                     #[allow(non_camel_case_types)]
                     struct DismissRunSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::DismissRunRequest> for DismissRunSvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::DismissRunRequest>
+                    for DismissRunSvc<T> {
                         type Response = super::DismissRunResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DismissRunRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::dismiss_run(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::dismiss_run(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5085,12 +5347,23 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/Suspend" => {
                     #[allow(non_camel_case_types)]
                     struct SuspendSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::SuspendRequest> for SuspendSvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::SuspendRequest>
+                    for SuspendSvc<T> {
                         type Response = super::SuspendResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::SuspendRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SuspendRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::suspend(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::suspend(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5119,12 +5392,21 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/Resume" => {
                     #[allow(non_camel_case_types)]
                     struct ResumeSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::ResumeRequest> for ResumeSvc<T> {
+                    impl<T: JobService> tonic::server::UnaryService<super::ResumeRequest>
+                    for ResumeSvc<T> {
                         type Response = super::ResumeResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ResumeRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResumeRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::resume(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::resume(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5153,12 +5435,23 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/Trigger" => {
                     #[allow(non_camel_case_types)]
                     struct TriggerSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::TriggerRequest> for TriggerSvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::TriggerRequest>
+                    for TriggerSvc<T> {
                         type Response = super::TriggerResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::TriggerRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TriggerRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::trigger(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::trigger(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5187,12 +5480,21 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/Delete" => {
                     #[allow(non_camel_case_types)]
                     struct DeleteSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::DeleteRequest> for DeleteSvc<T> {
+                    impl<T: JobService> tonic::server::UnaryService<super::DeleteRequest>
+                    for DeleteSvc<T> {
                         type Response = super::DeleteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::DeleteRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::delete(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::delete(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5221,12 +5523,21 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/Update" => {
                     #[allow(non_camel_case_types)]
                     struct UpdateSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::UpdateRequest> for UpdateSvc<T> {
+                    impl<T: JobService> tonic::server::UnaryService<super::UpdateRequest>
+                    for UpdateSvc<T> {
                         type Response = super::UpdateResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::UpdateRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UpdateRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::update(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::update(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5255,12 +5566,21 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/GetJob" => {
                     #[allow(non_camel_case_types)]
                     struct GetJobSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::GetJobRequest> for GetJobSvc<T> {
+                    impl<T: JobService> tonic::server::UnaryService<super::GetJobRequest>
+                    for GetJobSvc<T> {
                         type Response = super::GetJobResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::GetJobRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetJobRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::get_job(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::get_job(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5289,12 +5609,23 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/ListJobs" => {
                     #[allow(non_camel_case_types)]
                     struct ListJobsSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::ListJobsRequest> for ListJobsSvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::ListJobsRequest>
+                    for ListJobsSvc<T> {
                         type Response = super::ListJobsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ListJobsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListJobsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::list_jobs(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::list_jobs(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5323,12 +5654,23 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/CountJobs" => {
                     #[allow(non_camel_case_types)]
                     struct CountJobsSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::CountJobsRequest> for CountJobsSvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::CountJobsRequest>
+                    for CountJobsSvc<T> {
                         type Response = super::CountJobsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::CountJobsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CountJobsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::count_jobs(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::count_jobs(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5357,12 +5699,23 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/ListRuns" => {
                     #[allow(non_camel_case_types)]
                     struct ListRunsSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::ListRunsRequest> for ListRunsSvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::ListRunsRequest>
+                    for ListRunsSvc<T> {
                         type Response = super::ListRunsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ListRunsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListRunsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::list_runs(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::list_runs(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5391,12 +5744,21 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/GetRun" => {
                     #[allow(non_camel_case_types)]
                     struct GetRunSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::GetRunRequest> for GetRunSvc<T> {
+                    impl<T: JobService> tonic::server::UnaryService<super::GetRunRequest>
+                    for GetRunSvc<T> {
                         type Response = super::GetRunResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::GetRunRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetRunRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::get_run(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::get_run(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5425,12 +5787,21 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/Wait" => {
                     #[allow(non_camel_case_types)]
                     struct WaitSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::WaitRequest> for WaitSvc<T> {
+                    impl<T: JobService> tonic::server::UnaryService<super::WaitRequest>
+                    for WaitSvc<T> {
                         type Response = super::WaitResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::WaitRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WaitRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::wait(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::wait(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5459,12 +5830,23 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/WaitMany" => {
                     #[allow(non_camel_case_types)]
                     struct WaitManySvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::WaitManyRequest> for WaitManySvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::WaitManyRequest>
+                    for WaitManySvc<T> {
                         type Response = super::WaitManyResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::WaitManyRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WaitManyRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::wait_many(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::wait_many(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5493,12 +5875,23 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/GetLogs" => {
                     #[allow(non_camel_case_types)]
                     struct GetLogsSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::GetLogsRequest> for GetLogsSvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::GetLogsRequest>
+                    for GetLogsSvc<T> {
                         type Response = super::GetLogsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::GetLogsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetLogsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::get_logs(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::get_logs(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5527,15 +5920,23 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/SearchLogs" => {
                     #[allow(non_camel_case_types)]
                     struct SearchLogsSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::SearchLogsRequest> for SearchLogsSvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::SearchLogsRequest>
+                    for SearchLogsSvc<T> {
                         type Response = super::SearchLogsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SearchLogsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::search_logs(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::search_logs(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5564,13 +5965,24 @@ pub mod job_service_server {
                 "/raftsman.v1.JobService/TailLogs" => {
                     #[allow(non_camel_case_types)]
                     struct TailLogsSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::ServerStreamingService<super::TailLogsRequest> for TailLogsSvc<T> {
+                    impl<
+                        T: JobService,
+                    > tonic::server::ServerStreamingService<super::TailLogsRequest>
+                    for TailLogsSvc<T> {
                         type Response = super::TailLogsResponse;
                         type ResponseStream = T::TailLogsStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::TailLogsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TailLogsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobService>::tail_logs(&inner, request).await };
+                            let fut = async move {
+                                <T as JobService>::tail_logs(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5596,13 +6008,25 @@ pub mod job_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -5927,10 +6351,10 @@ pub mod access_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Manages API tokens and the sessions of single sign-on. Any JobTracker serves these calls.
     #[derive(Debug, Clone)]
     pub struct AccessServiceClient<T> {
@@ -5962,18 +6386,22 @@ pub mod access_service_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> AccessServiceClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> AccessServiceClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             AccessServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -6012,56 +6440,96 @@ pub mod access_service_client {
         pub async fn get_caller(
             &mut self,
             request: impl tonic::IntoRequest<super::GetCallerRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetCallerResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::GetCallerResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AccessService/GetCaller");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AccessService/GetCaller",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AccessService", "GetCaller"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AccessService", "GetCaller"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Creates a token. The secret is returned only in this response.
         pub async fn create_token(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateTokenRequest>,
-        ) -> std::result::Result<tonic::Response<super::CreateTokenResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::CreateTokenResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AccessService/CreateToken");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AccessService/CreateToken",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AccessService", "CreateToken"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AccessService", "CreateToken"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists all tokens, without their secrets.
         pub async fn list_tokens(
             &mut self,
             request: impl tonic::IntoRequest<super::ListTokensRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListTokensResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListTokensResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AccessService/ListTokens");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AccessService/ListTokens",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AccessService", "ListTokens"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AccessService", "ListTokens"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Revokes a token. The revocation takes effect on all JobTrackers at once.
         pub async fn revoke_token(
             &mut self,
             request: impl tonic::IntoRequest<super::RevokeTokenRequest>,
-        ) -> std::result::Result<tonic::Response<super::RevokeTokenResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeTokenResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AccessService/RevokeToken");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AccessService/RevokeToken",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AccessService", "RevokeToken"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AccessService", "RevokeToken"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the unexpired sessions of people who logged in through single sign-on. To end one, pass its id to
@@ -6069,28 +6537,52 @@ pub mod access_service_client {
         pub async fn list_login_sessions(
             &mut self,
             request: impl tonic::IntoRequest<super::ListLoginSessionsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListLoginSessionsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListLoginSessionsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AccessService/ListLoginSessions");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AccessService/ListLoginSessions",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AccessService", "ListLoginSessions"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.AccessService", "ListLoginSessions"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Tests the single sign-on settings of the JobTracker that receives the call, by contacting the provider.
         pub async fn check_single_sign_on(
             &mut self,
             request: impl tonic::IntoRequest<super::CheckSingleSignOnRequest>,
-        ) -> std::result::Result<tonic::Response<super::CheckSingleSignOnResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::CheckSingleSignOnResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AccessService/CheckSingleSignOn");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AccessService/CheckSingleSignOn",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AccessService", "CheckSingleSignOn"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.AccessService", "CheckSingleSignOn"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -6104,7 +6596,7 @@ pub mod access_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AccessServiceServer.
@@ -6113,45 +6605,51 @@ pub mod access_service_server {
         fn get_caller(
             &self,
             request: tonic::Request<super::GetCallerRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetCallerResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetCallerResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Creates a token. The secret is returned only in this response.
         fn create_token(
             &self,
             request: tonic::Request<super::CreateTokenRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::CreateTokenResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::CreateTokenResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists all tokens, without their secrets.
         fn list_tokens(
             &self,
             request: tonic::Request<super::ListTokensRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListTokensResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListTokensResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Revokes a token. The revocation takes effect on all JobTrackers at once.
         fn revoke_token(
             &self,
             request: tonic::Request<super::RevokeTokenRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::RevokeTokenResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::RevokeTokenResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists the unexpired sessions of people who logged in through single sign-on. To end one, pass its id to
         /// RevokeToken.
         fn list_login_sessions(
             &self,
             request: tonic::Request<super::ListLoginSessionsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListLoginSessionsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListLoginSessionsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Tests the single sign-on settings of the JobTracker that receives the call, by contacting the provider.
         fn check_single_sign_on(
             &self,
             request: tonic::Request<super::CheckSingleSignOnRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::CheckSingleSignOnResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::CheckSingleSignOnResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Manages API tokens and the sessions of single sign-on. Any JobTracker serves these calls.
     #[derive(Debug)]
@@ -6175,7 +6673,10 @@ pub mod access_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -6219,7 +6720,10 @@ pub mod access_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -6227,12 +6731,23 @@ pub mod access_service_server {
                 "/raftsman.v1.AccessService/GetCaller" => {
                     #[allow(non_camel_case_types)]
                     struct GetCallerSvc<T: AccessService>(pub Arc<T>);
-                    impl<T: AccessService> tonic::server::UnaryService<super::GetCallerRequest> for GetCallerSvc<T> {
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::GetCallerRequest>
+                    for GetCallerSvc<T> {
                         type Response = super::GetCallerResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::GetCallerRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetCallerRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as AccessService>::get_caller(&inner, request).await };
+                            let fut = async move {
+                                <T as AccessService>::get_caller(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6261,16 +6776,23 @@ pub mod access_service_server {
                 "/raftsman.v1.AccessService/CreateToken" => {
                     #[allow(non_camel_case_types)]
                     struct CreateTokenSvc<T: AccessService>(pub Arc<T>);
-                    impl<T: AccessService> tonic::server::UnaryService<super::CreateTokenRequest> for CreateTokenSvc<T> {
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::CreateTokenRequest>
+                    for CreateTokenSvc<T> {
                         type Response = super::CreateTokenResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::CreateTokenRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as AccessService>::create_token(&inner, request).await };
+                            let fut = async move {
+                                <T as AccessService>::create_token(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6299,15 +6821,23 @@ pub mod access_service_server {
                 "/raftsman.v1.AccessService/ListTokens" => {
                     #[allow(non_camel_case_types)]
                     struct ListTokensSvc<T: AccessService>(pub Arc<T>);
-                    impl<T: AccessService> tonic::server::UnaryService<super::ListTokensRequest> for ListTokensSvc<T> {
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::ListTokensRequest>
+                    for ListTokensSvc<T> {
                         type Response = super::ListTokensResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListTokensRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as AccessService>::list_tokens(&inner, request).await };
+                            let fut = async move {
+                                <T as AccessService>::list_tokens(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6336,16 +6866,23 @@ pub mod access_service_server {
                 "/raftsman.v1.AccessService/RevokeToken" => {
                     #[allow(non_camel_case_types)]
                     struct RevokeTokenSvc<T: AccessService>(pub Arc<T>);
-                    impl<T: AccessService> tonic::server::UnaryService<super::RevokeTokenRequest> for RevokeTokenSvc<T> {
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::RevokeTokenRequest>
+                    for RevokeTokenSvc<T> {
                         type Response = super::RevokeTokenResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RevokeTokenRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as AccessService>::revoke_token(&inner, request).await };
+                            let fut = async move {
+                                <T as AccessService>::revoke_token(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6374,18 +6911,23 @@ pub mod access_service_server {
                 "/raftsman.v1.AccessService/ListLoginSessions" => {
                     #[allow(non_camel_case_types)]
                     struct ListLoginSessionsSvc<T: AccessService>(pub Arc<T>);
-                    impl<T: AccessService> tonic::server::UnaryService<super::ListLoginSessionsRequest>
-                        for ListLoginSessionsSvc<T>
-                    {
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::ListLoginSessionsRequest>
+                    for ListLoginSessionsSvc<T> {
                         type Response = super::ListLoginSessionsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListLoginSessionsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as AccessService>::list_login_sessions(&inner, request).await
+                                <T as AccessService>::list_login_sessions(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -6415,18 +6957,23 @@ pub mod access_service_server {
                 "/raftsman.v1.AccessService/CheckSingleSignOn" => {
                     #[allow(non_camel_case_types)]
                     struct CheckSingleSignOnSvc<T: AccessService>(pub Arc<T>);
-                    impl<T: AccessService> tonic::server::UnaryService<super::CheckSingleSignOnRequest>
-                        for CheckSingleSignOnSvc<T>
-                    {
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::CheckSingleSignOnRequest>
+                    for CheckSingleSignOnSvc<T> {
                         type Response = super::CheckSingleSignOnResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::CheckSingleSignOnRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as AccessService>::check_single_sign_on(&inner, request).await
+                                <T as AccessService>::check_single_sign_on(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -6453,13 +7000,25 @@ pub mod access_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -6963,10 +7522,10 @@ pub mod alarm_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Lists and silences alarms, and tests notification targets. Any JobTracker serves these calls.
     #[derive(Debug, Clone)]
     pub struct AlarmServiceClient<T> {
@@ -6998,18 +7557,22 @@ pub mod alarm_service_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> AlarmServiceClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> AlarmServiceClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             AlarmServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -7050,14 +7613,24 @@ pub mod alarm_service_client {
         pub async fn list_alarms(
             &mut self,
             request: impl tonic::IntoRequest<super::ListAlarmsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListAlarmsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListAlarmsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AlarmService/ListAlarms");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AlarmService/ListAlarms",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AlarmService", "ListAlarms"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AlarmService", "ListAlarms"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Suppresses an alarm's notifications for a period. A later call replaces the end time of an existing silence, but
@@ -7065,42 +7638,72 @@ pub mod alarm_service_client {
         pub async fn silence_alarm(
             &mut self,
             request: impl tonic::IntoRequest<super::SilenceAlarmRequest>,
-        ) -> std::result::Result<tonic::Response<super::SilenceAlarmResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SilenceAlarmResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AlarmService/SilenceAlarm");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AlarmService/SilenceAlarm",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AlarmService", "SilenceAlarm"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AlarmService", "SilenceAlarm"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Ends a silence early. A scoped token must name a subject within its scope.
         pub async fn unsilence_alarm(
             &mut self,
             request: impl tonic::IntoRequest<super::UnsilenceAlarmRequest>,
-        ) -> std::result::Result<tonic::Response<super::UnsilenceAlarmResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::UnsilenceAlarmResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AlarmService/UnsilenceAlarm");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AlarmService/UnsilenceAlarm",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AlarmService", "UnsilenceAlarm"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AlarmService", "UnsilenceAlarm"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Sends a test notification to a target. The responding JobTracker sends it immediately and does not retry.
         pub async fn test_target(
             &mut self,
             request: impl tonic::IntoRequest<super::TestTargetRequest>,
-        ) -> std::result::Result<tonic::Response<super::TestTargetResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::TestTargetResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AlarmService/TestTarget");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AlarmService/TestTarget",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AlarmService", "TestTarget"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AlarmService", "TestTarget"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Creates a notification target, or replaces the settings of one that this call created earlier. ListAlarms lists the
@@ -7108,28 +7711,48 @@ pub mod alarm_service_client {
         pub async fn set_target(
             &mut self,
             request: impl tonic::IntoRequest<super::SetTargetRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetTargetResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SetTargetResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AlarmService/SetTarget");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AlarmService/SetTarget",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AlarmService", "SetTarget"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AlarmService", "SetTarget"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Deletes a notification target. Targets from configuration files cannot be deleted.
         pub async fn delete_target(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteTargetRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeleteTargetResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteTargetResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AlarmService/DeleteTarget");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AlarmService/DeleteTarget",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AlarmService", "DeleteTarget"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AlarmService", "DeleteTarget"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -7143,7 +7766,7 @@ pub mod alarm_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AlarmServiceServer.
@@ -7154,46 +7777,52 @@ pub mod alarm_service_server {
         fn list_alarms(
             &self,
             request: tonic::Request<super::ListAlarmsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListAlarmsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListAlarmsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Suppresses an alarm's notifications for a period. A later call replaces the end time of an existing silence, but
         /// only lengthens the silence of all alarms. A scoped token must name a subject within its scope.
         fn silence_alarm(
             &self,
             request: tonic::Request<super::SilenceAlarmRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SilenceAlarmResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::SilenceAlarmResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Ends a silence early. A scoped token must name a subject within its scope.
         fn unsilence_alarm(
             &self,
             request: tonic::Request<super::UnsilenceAlarmRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::UnsilenceAlarmResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::UnsilenceAlarmResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Sends a test notification to a target. The responding JobTracker sends it immediately and does not retry.
         fn test_target(
             &self,
             request: tonic::Request<super::TestTargetRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::TestTargetResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::TestTargetResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Creates a notification target, or replaces the settings of one that this call created earlier. ListAlarms lists the
         /// targets.
         fn set_target(
             &self,
             request: tonic::Request<super::SetTargetRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SetTargetResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::SetTargetResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Deletes a notification target. Targets from configuration files cannot be deleted.
         fn delete_target(
             &self,
             request: tonic::Request<super::DeleteTargetRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::DeleteTargetResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::DeleteTargetResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Lists and silences alarms, and tests notification targets. Any JobTracker serves these calls.
     #[derive(Debug)]
@@ -7217,7 +7846,10 @@ pub mod alarm_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -7261,7 +7893,10 @@ pub mod alarm_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -7269,15 +7904,23 @@ pub mod alarm_service_server {
                 "/raftsman.v1.AlarmService/ListAlarms" => {
                     #[allow(non_camel_case_types)]
                     struct ListAlarmsSvc<T: AlarmService>(pub Arc<T>);
-                    impl<T: AlarmService> tonic::server::UnaryService<super::ListAlarmsRequest> for ListAlarmsSvc<T> {
+                    impl<
+                        T: AlarmService,
+                    > tonic::server::UnaryService<super::ListAlarmsRequest>
+                    for ListAlarmsSvc<T> {
                         type Response = super::ListAlarmsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListAlarmsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as AlarmService>::list_alarms(&inner, request).await };
+                            let fut = async move {
+                                <T as AlarmService>::list_alarms(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7306,16 +7949,23 @@ pub mod alarm_service_server {
                 "/raftsman.v1.AlarmService/SilenceAlarm" => {
                     #[allow(non_camel_case_types)]
                     struct SilenceAlarmSvc<T: AlarmService>(pub Arc<T>);
-                    impl<T: AlarmService> tonic::server::UnaryService<super::SilenceAlarmRequest> for SilenceAlarmSvc<T> {
+                    impl<
+                        T: AlarmService,
+                    > tonic::server::UnaryService<super::SilenceAlarmRequest>
+                    for SilenceAlarmSvc<T> {
                         type Response = super::SilenceAlarmResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SilenceAlarmRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as AlarmService>::silence_alarm(&inner, request).await };
+                            let fut = async move {
+                                <T as AlarmService>::silence_alarm(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7344,16 +7994,23 @@ pub mod alarm_service_server {
                 "/raftsman.v1.AlarmService/UnsilenceAlarm" => {
                     #[allow(non_camel_case_types)]
                     struct UnsilenceAlarmSvc<T: AlarmService>(pub Arc<T>);
-                    impl<T: AlarmService> tonic::server::UnaryService<super::UnsilenceAlarmRequest> for UnsilenceAlarmSvc<T> {
+                    impl<
+                        T: AlarmService,
+                    > tonic::server::UnaryService<super::UnsilenceAlarmRequest>
+                    for UnsilenceAlarmSvc<T> {
                         type Response = super::UnsilenceAlarmResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::UnsilenceAlarmRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as AlarmService>::unsilence_alarm(&inner, request).await };
+                            let fut = async move {
+                                <T as AlarmService>::unsilence_alarm(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7382,15 +8039,23 @@ pub mod alarm_service_server {
                 "/raftsman.v1.AlarmService/TestTarget" => {
                     #[allow(non_camel_case_types)]
                     struct TestTargetSvc<T: AlarmService>(pub Arc<T>);
-                    impl<T: AlarmService> tonic::server::UnaryService<super::TestTargetRequest> for TestTargetSvc<T> {
+                    impl<
+                        T: AlarmService,
+                    > tonic::server::UnaryService<super::TestTargetRequest>
+                    for TestTargetSvc<T> {
                         type Response = super::TestTargetResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::TestTargetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as AlarmService>::test_target(&inner, request).await };
+                            let fut = async move {
+                                <T as AlarmService>::test_target(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7419,12 +8084,23 @@ pub mod alarm_service_server {
                 "/raftsman.v1.AlarmService/SetTarget" => {
                     #[allow(non_camel_case_types)]
                     struct SetTargetSvc<T: AlarmService>(pub Arc<T>);
-                    impl<T: AlarmService> tonic::server::UnaryService<super::SetTargetRequest> for SetTargetSvc<T> {
+                    impl<
+                        T: AlarmService,
+                    > tonic::server::UnaryService<super::SetTargetRequest>
+                    for SetTargetSvc<T> {
                         type Response = super::SetTargetResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::SetTargetRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetTargetRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as AlarmService>::set_target(&inner, request).await };
+                            let fut = async move {
+                                <T as AlarmService>::set_target(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7453,16 +8129,23 @@ pub mod alarm_service_server {
                 "/raftsman.v1.AlarmService/DeleteTarget" => {
                     #[allow(non_camel_case_types)]
                     struct DeleteTargetSvc<T: AlarmService>(pub Arc<T>);
-                    impl<T: AlarmService> tonic::server::UnaryService<super::DeleteTargetRequest> for DeleteTargetSvc<T> {
+                    impl<
+                        T: AlarmService,
+                    > tonic::server::UnaryService<super::DeleteTargetRequest>
+                    for DeleteTargetSvc<T> {
                         type Response = super::DeleteTargetResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeleteTargetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as AlarmService>::delete_target(&inner, request).await };
+                            let fut = async move {
+                                <T as AlarmService>::delete_target(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7488,13 +8171,25 @@ pub mod alarm_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -7620,10 +8315,10 @@ pub mod audit_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Reads the audit log. Any JobTracker serves these calls.
     #[derive(Debug, Clone)]
     pub struct AuditServiceClient<T> {
@@ -7655,18 +8350,22 @@ pub mod audit_service_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> AuditServiceClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> AuditServiceClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             AuditServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -7706,14 +8405,24 @@ pub mod audit_service_client {
         pub async fn list_audit(
             &mut self,
             request: impl tonic::IntoRequest<super::ListAuditRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListAuditResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListAuditResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.AuditService/ListAudit");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AuditService/ListAudit",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.AuditService", "ListAudit"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AuditService", "ListAudit"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -7727,7 +8436,7 @@ pub mod audit_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AuditServiceServer.
@@ -7737,9 +8446,10 @@ pub mod audit_service_server {
         fn list_audit(
             &self,
             request: tonic::Request<super::ListAuditRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListAuditResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListAuditResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Reads the audit log. Any JobTracker serves these calls.
     #[derive(Debug)]
@@ -7763,7 +8473,10 @@ pub mod audit_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -7807,7 +8520,10 @@ pub mod audit_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -7815,12 +8531,23 @@ pub mod audit_service_server {
                 "/raftsman.v1.AuditService/ListAudit" => {
                     #[allow(non_camel_case_types)]
                     struct ListAuditSvc<T: AuditService>(pub Arc<T>);
-                    impl<T: AuditService> tonic::server::UnaryService<super::ListAuditRequest> for ListAuditSvc<T> {
+                    impl<
+                        T: AuditService,
+                    > tonic::server::UnaryService<super::ListAuditRequest>
+                    for ListAuditSvc<T> {
                         type Response = super::ListAuditResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ListAuditRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListAuditRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as AuditService>::list_audit(&inner, request).await };
+                            let fut = async move {
+                                <T as AuditService>::list_audit(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7846,13 +8573,25 @@ pub mod audit_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -8178,10 +8917,10 @@ pub mod calendar_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Explains cron expressions, and manages the calendars of working days that cron jobs can follow.
     #[derive(Debug, Clone)]
     pub struct CalendarServiceClient<T> {
@@ -8221,13 +8960,14 @@ pub mod calendar_service_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             CalendarServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -8266,84 +9006,148 @@ pub mod calendar_service_client {
         pub async fn preview_cron(
             &mut self,
             request: impl tonic::IntoRequest<super::PreviewCronRequest>,
-        ) -> std::result::Result<tonic::Response<super::PreviewCronResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::PreviewCronResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.CalendarService/PreviewCron");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.CalendarService/PreviewCron",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.CalendarService", "PreviewCron"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.CalendarService", "PreviewCron"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the calendars, without their days.
         pub async fn list_calendars(
             &mut self,
             request: impl tonic::IntoRequest<super::ListCalendarsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListCalendarsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListCalendarsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.CalendarService/ListCalendars");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.CalendarService/ListCalendars",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.CalendarService", "ListCalendars"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.CalendarService", "ListCalendars"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns one calendar with its days.
         pub async fn get_calendar(
             &mut self,
             request: impl tonic::IntoRequest<super::GetCalendarRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetCalendarResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::GetCalendarResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.CalendarService/GetCalendar");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.CalendarService/GetCalendar",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.CalendarService", "GetCalendar"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.CalendarService", "GetCalendar"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns each day of a month, with the runs that the calendar's jobs have on it.
         pub async fn get_calendar_month(
             &mut self,
             request: impl tonic::IntoRequest<super::GetCalendarMonthRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetCalendarMonthResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::GetCalendarMonthResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.CalendarService/GetCalendarMonth");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.CalendarService/GetCalendarMonth",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.CalendarService", "GetCalendarMonth"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.CalendarService", "GetCalendarMonth"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Creates or replaces a calendar. Occurrences after the change follow the new days.
         pub async fn set_calendar(
             &mut self,
             request: impl tonic::IntoRequest<super::SetCalendarRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetCalendarResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SetCalendarResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.CalendarService/SetCalendar");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.CalendarService/SetCalendar",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.CalendarService", "SetCalendar"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.CalendarService", "SetCalendar"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Deletes a calendar that no active job uses.
         pub async fn delete_calendar(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteCalendarRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeleteCalendarResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteCalendarResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.CalendarService/DeleteCalendar");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.CalendarService/DeleteCalendar",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.CalendarService", "DeleteCalendar"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.CalendarService", "DeleteCalendar"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -8357,7 +9161,7 @@ pub mod calendar_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with CalendarServiceServer.
@@ -8366,44 +9170,50 @@ pub mod calendar_service_server {
         fn preview_cron(
             &self,
             request: tonic::Request<super::PreviewCronRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::PreviewCronResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::PreviewCronResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists the calendars, without their days.
         fn list_calendars(
             &self,
             request: tonic::Request<super::ListCalendarsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListCalendarsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListCalendarsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns one calendar with its days.
         fn get_calendar(
             &self,
             request: tonic::Request<super::GetCalendarRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetCalendarResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetCalendarResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns each day of a month, with the runs that the calendar's jobs have on it.
         fn get_calendar_month(
             &self,
             request: tonic::Request<super::GetCalendarMonthRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetCalendarMonthResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetCalendarMonthResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Creates or replaces a calendar. Occurrences after the change follow the new days.
         fn set_calendar(
             &self,
             request: tonic::Request<super::SetCalendarRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SetCalendarResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::SetCalendarResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Deletes a calendar that no active job uses.
         fn delete_calendar(
             &self,
             request: tonic::Request<super::DeleteCalendarRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::DeleteCalendarResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::DeleteCalendarResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Explains cron expressions, and manages the calendars of working days that cron jobs can follow.
     #[derive(Debug)]
@@ -8427,7 +9237,10 @@ pub mod calendar_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -8471,7 +9284,10 @@ pub mod calendar_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -8479,16 +9295,23 @@ pub mod calendar_service_server {
                 "/raftsman.v1.CalendarService/PreviewCron" => {
                     #[allow(non_camel_case_types)]
                     struct PreviewCronSvc<T: CalendarService>(pub Arc<T>);
-                    impl<T: CalendarService> tonic::server::UnaryService<super::PreviewCronRequest> for PreviewCronSvc<T> {
+                    impl<
+                        T: CalendarService,
+                    > tonic::server::UnaryService<super::PreviewCronRequest>
+                    for PreviewCronSvc<T> {
                         type Response = super::PreviewCronResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PreviewCronRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as CalendarService>::preview_cron(&inner, request).await };
+                            let fut = async move {
+                                <T as CalendarService>::preview_cron(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -8517,16 +9340,24 @@ pub mod calendar_service_server {
                 "/raftsman.v1.CalendarService/ListCalendars" => {
                     #[allow(non_camel_case_types)]
                     struct ListCalendarsSvc<T: CalendarService>(pub Arc<T>);
-                    impl<T: CalendarService> tonic::server::UnaryService<super::ListCalendarsRequest> for ListCalendarsSvc<T> {
+                    impl<
+                        T: CalendarService,
+                    > tonic::server::UnaryService<super::ListCalendarsRequest>
+                    for ListCalendarsSvc<T> {
                         type Response = super::ListCalendarsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListCalendarsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as CalendarService>::list_calendars(&inner, request).await };
+                            let fut = async move {
+                                <T as CalendarService>::list_calendars(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -8555,16 +9386,23 @@ pub mod calendar_service_server {
                 "/raftsman.v1.CalendarService/GetCalendar" => {
                     #[allow(non_camel_case_types)]
                     struct GetCalendarSvc<T: CalendarService>(pub Arc<T>);
-                    impl<T: CalendarService> tonic::server::UnaryService<super::GetCalendarRequest> for GetCalendarSvc<T> {
+                    impl<
+                        T: CalendarService,
+                    > tonic::server::UnaryService<super::GetCalendarRequest>
+                    for GetCalendarSvc<T> {
                         type Response = super::GetCalendarResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetCalendarRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as CalendarService>::get_calendar(&inner, request).await };
+                            let fut = async move {
+                                <T as CalendarService>::get_calendar(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -8593,18 +9431,23 @@ pub mod calendar_service_server {
                 "/raftsman.v1.CalendarService/GetCalendarMonth" => {
                     #[allow(non_camel_case_types)]
                     struct GetCalendarMonthSvc<T: CalendarService>(pub Arc<T>);
-                    impl<T: CalendarService> tonic::server::UnaryService<super::GetCalendarMonthRequest>
-                        for GetCalendarMonthSvc<T>
-                    {
+                    impl<
+                        T: CalendarService,
+                    > tonic::server::UnaryService<super::GetCalendarMonthRequest>
+                    for GetCalendarMonthSvc<T> {
                         type Response = super::GetCalendarMonthResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetCalendarMonthRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as CalendarService>::get_calendar_month(&inner, request).await
+                                <T as CalendarService>::get_calendar_month(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -8634,16 +9477,23 @@ pub mod calendar_service_server {
                 "/raftsman.v1.CalendarService/SetCalendar" => {
                     #[allow(non_camel_case_types)]
                     struct SetCalendarSvc<T: CalendarService>(pub Arc<T>);
-                    impl<T: CalendarService> tonic::server::UnaryService<super::SetCalendarRequest> for SetCalendarSvc<T> {
+                    impl<
+                        T: CalendarService,
+                    > tonic::server::UnaryService<super::SetCalendarRequest>
+                    for SetCalendarSvc<T> {
                         type Response = super::SetCalendarResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SetCalendarRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as CalendarService>::set_calendar(&inner, request).await };
+                            let fut = async move {
+                                <T as CalendarService>::set_calendar(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -8672,16 +9522,24 @@ pub mod calendar_service_server {
                 "/raftsman.v1.CalendarService/DeleteCalendar" => {
                     #[allow(non_camel_case_types)]
                     struct DeleteCalendarSvc<T: CalendarService>(pub Arc<T>);
-                    impl<T: CalendarService> tonic::server::UnaryService<super::DeleteCalendarRequest> for DeleteCalendarSvc<T> {
+                    impl<
+                        T: CalendarService,
+                    > tonic::server::UnaryService<super::DeleteCalendarRequest>
+                    for DeleteCalendarSvc<T> {
                         type Response = super::DeleteCalendarResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeleteCalendarRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as CalendarService>::delete_calendar(&inner, request).await };
+                            let fut = async move {
+                                <T as CalendarService>::delete_calendar(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -8707,13 +9565,25 @@ pub mod calendar_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -8803,10 +9673,10 @@ pub mod leadership_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Notifies clients when a leader becomes available or unavailable.
     #[derive(Debug, Clone)]
     pub struct LeadershipServiceClient<T> {
@@ -8846,13 +9716,14 @@ pub mod leadership_service_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             LeadershipServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -8899,11 +9770,18 @@ pub mod leadership_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.LeadershipService/Subscribe");
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.LeadershipService/Subscribe",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.LeadershipService", "Subscribe"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.LeadershipService", "Subscribe"));
             self.inner.server_streaming(req, path, codec).await
         }
     }
@@ -8917,7 +9795,7 @@ pub mod leadership_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with LeadershipServiceServer.
@@ -8925,16 +9803,15 @@ pub mod leadership_service_server {
         /// Server streaming response type for the Subscribe method.
         type SubscribeStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SubscribeResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Streams the responding JobTracker's view of the leadership. A message is sent immediately and after every change.
         /// If several JobTrackers disagree, use the message with the highest term.
         fn subscribe(
             &self,
             request: tonic::Request<super::SubscribeRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<Self::SubscribeStream>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::SubscribeStream>, tonic::Status>> + std::marker::Send;
     }
     /// Notifies clients when a leader becomes available or unavailable.
     #[derive(Debug)]
@@ -8958,7 +9835,10 @@ pub mod leadership_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -9002,7 +9882,10 @@ pub mod leadership_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -9010,16 +9893,24 @@ pub mod leadership_service_server {
                 "/raftsman.v1.LeadershipService/Subscribe" => {
                     #[allow(non_camel_case_types)]
                     struct SubscribeSvc<T: LeadershipService>(pub Arc<T>);
-                    impl<T: LeadershipService> tonic::server::ServerStreamingService<super::SubscribeRequest>
-                        for SubscribeSvc<T>
-                    {
+                    impl<
+                        T: LeadershipService,
+                    > tonic::server::ServerStreamingService<super::SubscribeRequest>
+                    for SubscribeSvc<T> {
                         type Response = super::SubscribeResponse;
                         type ResponseStream = T::SubscribeStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::SubscribeRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SubscribeRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as LeadershipService>::subscribe(&inner, request).await };
+                            let fut = async move {
+                                <T as LeadershipService>::subscribe(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -9045,13 +9936,25 @@ pub mod leadership_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -9573,10 +10476,10 @@ pub mod cluster_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Inspects and administers the cluster of JobTrackers.
     #[derive(Debug, Clone)]
     pub struct ClusterServiceClient<T> {
@@ -9608,18 +10511,22 @@ pub mod cluster_service_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> ClusterServiceClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ClusterServiceClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             ClusterServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -9662,10 +10569,17 @@ pub mod cluster_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ClusterService/Status");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ClusterService/Status",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ClusterService", "Status"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ClusterService", "Status"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Creates a cluster from JobTrackers that can reach each other. Calling it again has no effect.
@@ -9676,66 +10590,113 @@ pub mod cluster_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ClusterService/Init");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ClusterService/Init",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ClusterService", "Init"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ClusterService", "Init"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Adds a JobTracker as a learner. A learner receives the log but does not vote.
         pub async fn add_node(
             &mut self,
             request: impl tonic::IntoRequest<super::AddNodeRequest>,
-        ) -> std::result::Result<tonic::Response<super::AddNodeResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::AddNodeResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ClusterService/AddNode");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ClusterService/AddNode",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ClusterService", "AddNode"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ClusterService", "AddNode"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Promotes a learner that has caught up to a voter.
         pub async fn promote_node(
             &mut self,
             request: impl tonic::IntoRequest<super::PromoteNodeRequest>,
-        ) -> std::result::Result<tonic::Response<super::PromoteNodeResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::PromoteNodeResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ClusterService/PromoteNode");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ClusterService/PromoteNode",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ClusterService", "PromoteNode"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ClusterService", "PromoteNode"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Removes a JobTracker from the cluster.
         pub async fn remove_node(
             &mut self,
             request: impl tonic::IntoRequest<super::RemoveNodeRequest>,
-        ) -> std::result::Result<tonic::Response<super::RemoveNodeResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveNodeResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ClusterService/RemoveNode");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ClusterService/RemoveNode",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ClusterService", "RemoveNode"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ClusterService", "RemoveNode"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Transfers leadership to another JobTracker.
         pub async fn transfer_leader(
             &mut self,
             request: impl tonic::IntoRequest<super::TransferLeaderRequest>,
-        ) -> std::result::Result<tonic::Response<super::TransferLeaderResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::TransferLeaderResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ClusterService/TransferLeader");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ClusterService/TransferLeader",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ClusterService", "TransferLeader"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ClusterService", "TransferLeader"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Streams the entries that the responding JobTracker has applied, in log order. `raftsman help log-export` describes
@@ -9750,11 +10711,18 @@ pub mod cluster_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ClusterService/ExportLog");
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ClusterService/ExportLog",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ClusterService", "ExportLog"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ClusterService", "ExportLog"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Streams a backup of the responding JobTracker's tables. The bytes form a file for `raftsman snapshot restore`. The
@@ -9769,11 +10737,18 @@ pub mod cluster_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ClusterService/SaveSnapshot");
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ClusterService/SaveSnapshot",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ClusterService", "SaveSnapshot"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ClusterService", "SaveSnapshot"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Returns the digest of the responding JobTracker's tables. All JobTrackers have the same digest at the same log
@@ -9785,10 +10760,17 @@ pub mod cluster_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ClusterService/Digest");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ClusterService/Digest",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ClusterService", "Digest"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ClusterService", "Digest"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the cluster limits, such as retention periods. The limits are replicated, so they are the same on all
@@ -9796,28 +10778,48 @@ pub mod cluster_service_client {
         pub async fn get_limits(
             &mut self,
             request: impl tonic::IntoRequest<super::GetLimitsRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetLimitsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::GetLimitsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ClusterService/GetLimits");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ClusterService/GetLimits",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ClusterService", "GetLimits"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ClusterService", "GetLimits"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Changes cluster limits. The changes apply to the whole cluster at once, and other limits keep their values.
         pub async fn set_limits(
             &mut self,
             request: impl tonic::IntoRequest<super::SetLimitsRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetLimitsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SetLimitsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ClusterService/SetLimits");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ClusterService/SetLimits",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ClusterService", "SetLimits"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ClusterService", "SetLimits"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Finishes an upgrade. Enables the features that require every JobTracker to run the new release. After this call, no
@@ -9825,14 +10827,24 @@ pub mod cluster_service_client {
         pub async fn finish_upgrade(
             &mut self,
             request: impl tonic::IntoRequest<super::FinishUpgradeRequest>,
-        ) -> std::result::Result<tonic::Response<super::FinishUpgradeResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::FinishUpgradeResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ClusterService/FinishUpgrade");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ClusterService/FinishUpgrade",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ClusterService", "FinishUpgrade"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ClusterService", "FinishUpgrade"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -9846,7 +10858,7 @@ pub mod cluster_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ClusterServiceServer.
@@ -9855,100 +10867,100 @@ pub mod cluster_service_server {
         fn status(
             &self,
             request: tonic::Request<super::StatusRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status>> + std::marker::Send;
         /// Creates a cluster from JobTrackers that can reach each other. Calling it again has no effect.
         fn init(
             &self,
             request: tonic::Request<super::InitRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::InitResponse>, tonic::Status>>
-        + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::InitResponse>, tonic::Status>> + std::marker::Send;
         /// Adds a JobTracker as a learner. A learner receives the log but does not vote.
         fn add_node(
             &self,
             request: tonic::Request<super::AddNodeRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::AddNodeResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::AddNodeResponse>, tonic::Status>> + std::marker::Send;
         /// Promotes a learner that has caught up to a voter.
         fn promote_node(
             &self,
             request: tonic::Request<super::PromoteNodeRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::PromoteNodeResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::PromoteNodeResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Removes a JobTracker from the cluster.
         fn remove_node(
             &self,
             request: tonic::Request<super::RemoveNodeRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::RemoveNodeResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::RemoveNodeResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Transfers leadership to another JobTracker.
         fn transfer_leader(
             &self,
             request: tonic::Request<super::TransferLeaderRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::TransferLeaderResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::TransferLeaderResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Server streaming response type for the ExportLog method.
         type ExportLogStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ExportLogResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Streams the entries that the responding JobTracker has applied, in log order. `raftsman help log-export` describes
         /// the format.
         fn export_log(
             &self,
             request: tonic::Request<super::ExportLogRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<Self::ExportLogStream>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::ExportLogStream>, tonic::Status>> + std::marker::Send;
         /// Server streaming response type for the SaveSnapshot method.
         type SaveSnapshotStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SaveSnapshotResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Streams a backup of the responding JobTracker's tables. The bytes form a file for `raftsman snapshot restore`. The
         /// JobTracker continues to serve requests during the backup.
         fn save_snapshot(
             &self,
             request: tonic::Request<super::SaveSnapshotRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<Self::SaveSnapshotStream>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<Self::SaveSnapshotStream>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns the digest of the responding JobTracker's tables. All JobTrackers have the same digest at the same log
         /// index.
         fn digest(
             &self,
             request: tonic::Request<super::DigestRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::DigestResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::DigestResponse>, tonic::Status>> + std::marker::Send;
         /// Returns the cluster limits, such as retention periods. The limits are replicated, so they are the same on all
         /// JobTrackers.
         fn get_limits(
             &self,
             request: tonic::Request<super::GetLimitsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetLimitsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetLimitsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Changes cluster limits. The changes apply to the whole cluster at once, and other limits keep their values.
         fn set_limits(
             &self,
             request: tonic::Request<super::SetLimitsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SetLimitsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::SetLimitsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Finishes an upgrade. Enables the features that require every JobTracker to run the new release. After this call, no
         /// JobTracker can be downgraded.
         fn finish_upgrade(
             &self,
             request: tonic::Request<super::FinishUpgradeRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::FinishUpgradeResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::FinishUpgradeResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Inspects and administers the cluster of JobTrackers.
     #[derive(Debug)]
@@ -9972,7 +10984,10 @@ pub mod cluster_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -10016,7 +11031,10 @@ pub mod cluster_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -10024,12 +11042,23 @@ pub mod cluster_service_server {
                 "/raftsman.v1.ClusterService/Status" => {
                     #[allow(non_camel_case_types)]
                     struct StatusSvc<T: ClusterService>(pub Arc<T>);
-                    impl<T: ClusterService> tonic::server::UnaryService<super::StatusRequest> for StatusSvc<T> {
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::StatusRequest>
+                    for StatusSvc<T> {
                         type Response = super::StatusResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::StatusRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StatusRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as ClusterService>::status(&inner, request).await };
+                            let fut = async move {
+                                <T as ClusterService>::status(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -10058,12 +11087,22 @@ pub mod cluster_service_server {
                 "/raftsman.v1.ClusterService/Init" => {
                     #[allow(non_camel_case_types)]
                     struct InitSvc<T: ClusterService>(pub Arc<T>);
-                    impl<T: ClusterService> tonic::server::UnaryService<super::InitRequest> for InitSvc<T> {
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::InitRequest> for InitSvc<T> {
                         type Response = super::InitResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::InitRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InitRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as ClusterService>::init(&inner, request).await };
+                            let fut = async move {
+                                <T as ClusterService>::init(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -10092,12 +11131,23 @@ pub mod cluster_service_server {
                 "/raftsman.v1.ClusterService/AddNode" => {
                     #[allow(non_camel_case_types)]
                     struct AddNodeSvc<T: ClusterService>(pub Arc<T>);
-                    impl<T: ClusterService> tonic::server::UnaryService<super::AddNodeRequest> for AddNodeSvc<T> {
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::AddNodeRequest>
+                    for AddNodeSvc<T> {
                         type Response = super::AddNodeResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::AddNodeRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AddNodeRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as ClusterService>::add_node(&inner, request).await };
+                            let fut = async move {
+                                <T as ClusterService>::add_node(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -10126,16 +11176,23 @@ pub mod cluster_service_server {
                 "/raftsman.v1.ClusterService/PromoteNode" => {
                     #[allow(non_camel_case_types)]
                     struct PromoteNodeSvc<T: ClusterService>(pub Arc<T>);
-                    impl<T: ClusterService> tonic::server::UnaryService<super::PromoteNodeRequest> for PromoteNodeSvc<T> {
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::PromoteNodeRequest>
+                    for PromoteNodeSvc<T> {
                         type Response = super::PromoteNodeResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PromoteNodeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ClusterService>::promote_node(&inner, request).await };
+                            let fut = async move {
+                                <T as ClusterService>::promote_node(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -10164,16 +11221,23 @@ pub mod cluster_service_server {
                 "/raftsman.v1.ClusterService/RemoveNode" => {
                     #[allow(non_camel_case_types)]
                     struct RemoveNodeSvc<T: ClusterService>(pub Arc<T>);
-                    impl<T: ClusterService> tonic::server::UnaryService<super::RemoveNodeRequest> for RemoveNodeSvc<T> {
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::RemoveNodeRequest>
+                    for RemoveNodeSvc<T> {
                         type Response = super::RemoveNodeResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RemoveNodeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ClusterService>::remove_node(&inner, request).await };
+                            let fut = async move {
+                                <T as ClusterService>::remove_node(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -10202,16 +11266,24 @@ pub mod cluster_service_server {
                 "/raftsman.v1.ClusterService/TransferLeader" => {
                     #[allow(non_camel_case_types)]
                     struct TransferLeaderSvc<T: ClusterService>(pub Arc<T>);
-                    impl<T: ClusterService> tonic::server::UnaryService<super::TransferLeaderRequest> for TransferLeaderSvc<T> {
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::TransferLeaderRequest>
+                    for TransferLeaderSvc<T> {
                         type Response = super::TransferLeaderResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::TransferLeaderRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ClusterService>::transfer_leader(&inner, request).await };
+                            let fut = async move {
+                                <T as ClusterService>::transfer_leader(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -10240,13 +11312,24 @@ pub mod cluster_service_server {
                 "/raftsman.v1.ClusterService/ExportLog" => {
                     #[allow(non_camel_case_types)]
                     struct ExportLogSvc<T: ClusterService>(pub Arc<T>);
-                    impl<T: ClusterService> tonic::server::ServerStreamingService<super::ExportLogRequest> for ExportLogSvc<T> {
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::ServerStreamingService<super::ExportLogRequest>
+                    for ExportLogSvc<T> {
                         type Response = super::ExportLogResponse;
                         type ResponseStream = T::ExportLogStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ExportLogRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportLogRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as ClusterService>::export_log(&inner, request).await };
+                            let fut = async move {
+                                <T as ClusterService>::export_log(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -10275,19 +11358,24 @@ pub mod cluster_service_server {
                 "/raftsman.v1.ClusterService/SaveSnapshot" => {
                     #[allow(non_camel_case_types)]
                     struct SaveSnapshotSvc<T: ClusterService>(pub Arc<T>);
-                    impl<T: ClusterService> tonic::server::ServerStreamingService<super::SaveSnapshotRequest>
-                        for SaveSnapshotSvc<T>
-                    {
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::ServerStreamingService<super::SaveSnapshotRequest>
+                    for SaveSnapshotSvc<T> {
                         type Response = super::SaveSnapshotResponse;
                         type ResponseStream = T::SaveSnapshotStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SaveSnapshotRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ClusterService>::save_snapshot(&inner, request).await };
+                            let fut = async move {
+                                <T as ClusterService>::save_snapshot(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -10316,12 +11404,23 @@ pub mod cluster_service_server {
                 "/raftsman.v1.ClusterService/Digest" => {
                     #[allow(non_camel_case_types)]
                     struct DigestSvc<T: ClusterService>(pub Arc<T>);
-                    impl<T: ClusterService> tonic::server::UnaryService<super::DigestRequest> for DigestSvc<T> {
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::DigestRequest>
+                    for DigestSvc<T> {
                         type Response = super::DigestResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::DigestRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DigestRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as ClusterService>::digest(&inner, request).await };
+                            let fut = async move {
+                                <T as ClusterService>::digest(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -10350,12 +11449,23 @@ pub mod cluster_service_server {
                 "/raftsman.v1.ClusterService/GetLimits" => {
                     #[allow(non_camel_case_types)]
                     struct GetLimitsSvc<T: ClusterService>(pub Arc<T>);
-                    impl<T: ClusterService> tonic::server::UnaryService<super::GetLimitsRequest> for GetLimitsSvc<T> {
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::GetLimitsRequest>
+                    for GetLimitsSvc<T> {
                         type Response = super::GetLimitsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::GetLimitsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetLimitsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as ClusterService>::get_limits(&inner, request).await };
+                            let fut = async move {
+                                <T as ClusterService>::get_limits(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -10384,12 +11494,23 @@ pub mod cluster_service_server {
                 "/raftsman.v1.ClusterService/SetLimits" => {
                     #[allow(non_camel_case_types)]
                     struct SetLimitsSvc<T: ClusterService>(pub Arc<T>);
-                    impl<T: ClusterService> tonic::server::UnaryService<super::SetLimitsRequest> for SetLimitsSvc<T> {
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::SetLimitsRequest>
+                    for SetLimitsSvc<T> {
                         type Response = super::SetLimitsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::SetLimitsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetLimitsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as ClusterService>::set_limits(&inner, request).await };
+                            let fut = async move {
+                                <T as ClusterService>::set_limits(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -10418,16 +11539,23 @@ pub mod cluster_service_server {
                 "/raftsman.v1.ClusterService/FinishUpgrade" => {
                     #[allow(non_camel_case_types)]
                     struct FinishUpgradeSvc<T: ClusterService>(pub Arc<T>);
-                    impl<T: ClusterService> tonic::server::UnaryService<super::FinishUpgradeRequest> for FinishUpgradeSvc<T> {
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::FinishUpgradeRequest>
+                    for FinishUpgradeSvc<T> {
                         type Response = super::FinishUpgradeResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::FinishUpgradeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ClusterService>::finish_upgrade(&inner, request).await };
+                            let fut = async move {
+                                <T as ClusterService>::finish_upgrade(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -10453,13 +11581,25 @@ pub mod cluster_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -10795,10 +11935,10 @@ pub mod gate_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Manages the gates of node groups.
     #[derive(Debug, Clone)]
     pub struct GateServiceClient<T> {
@@ -10830,18 +11970,22 @@ pub mod gate_service_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> GateServiceClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> GateServiceClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             GateServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -10880,84 +12024,144 @@ pub mod gate_service_client {
         pub async fn list_gates(
             &mut self,
             request: impl tonic::IntoRequest<super::ListGatesRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListGatesResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListGatesResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.GateService/ListGates");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.GateService/ListGates",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.GateService", "ListGates"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.GateService", "ListGates"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns one gate with its busiest, most delayed, halted and overridden keys.
         pub async fn get_gate(
             &mut self,
             request: impl tonic::IntoRequest<super::GetGateRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetGateResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::GetGateResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.GateService/GetGate");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.GateService/GetGate",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.GateService", "GetGate"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.GateService", "GetGate"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Creates a gate or replaces its limits. Running jobs continue. From then on, limits that jobs declare are ignored.
         pub async fn set_gate(
             &mut self,
             request: impl tonic::IntoRequest<super::SetGateRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetGateResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SetGateResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.GateService/SetGate");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.GateService/SetGate",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.GateService", "SetGate"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.GateService", "SetGate"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Sets or removes the override of one key.
         pub async fn set_gate_key(
             &mut self,
             request: impl tonic::IntoRequest<super::SetGateKeyRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetGateKeyResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SetGateKeyResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.GateService/SetGateKey");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.GateService/SetGateKey",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.GateService", "SetGateKey"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.GateService", "SetGateKey"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Reopens a key that a failed run has halted.
         pub async fn release_gate_key(
             &mut self,
             request: impl tonic::IntoRequest<super::ReleaseGateKeyRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReleaseGateKeyResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ReleaseGateKeyResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.GateService/ReleaseGateKey");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.GateService/ReleaseGateKey",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.GateService", "ReleaseGateKey"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.GateService", "ReleaseGateKey"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Deletes a gate that has no active runs and no halted keys, together with its overrides.
         pub async fn delete_gate(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteGateRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeleteGateResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteGateResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.GateService/DeleteGate");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.GateService/DeleteGate",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.GateService", "DeleteGate"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.GateService", "DeleteGate"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -10971,7 +12175,7 @@ pub mod gate_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with GateServiceServer.
@@ -10980,44 +12184,44 @@ pub mod gate_service_server {
         fn list_gates(
             &self,
             request: tonic::Request<super::ListGatesRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListGatesResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListGatesResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns one gate with its busiest, most delayed, halted and overridden keys.
         fn get_gate(
             &self,
             request: tonic::Request<super::GetGateRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetGateResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GetGateResponse>, tonic::Status>> + std::marker::Send;
         /// Creates a gate or replaces its limits. Running jobs continue. From then on, limits that jobs declare are ignored.
         fn set_gate(
             &self,
             request: tonic::Request<super::SetGateRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SetGateResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::SetGateResponse>, tonic::Status>> + std::marker::Send;
         /// Sets or removes the override of one key.
         fn set_gate_key(
             &self,
             request: tonic::Request<super::SetGateKeyRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SetGateKeyResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::SetGateKeyResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Reopens a key that a failed run has halted.
         fn release_gate_key(
             &self,
             request: tonic::Request<super::ReleaseGateKeyRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ReleaseGateKeyResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ReleaseGateKeyResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Deletes a gate that has no active runs and no halted keys, together with its overrides.
         fn delete_gate(
             &self,
             request: tonic::Request<super::DeleteGateRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::DeleteGateResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::DeleteGateResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Manages the gates of node groups.
     #[derive(Debug)]
@@ -11041,7 +12245,10 @@ pub mod gate_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -11085,7 +12292,10 @@ pub mod gate_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -11093,12 +12303,23 @@ pub mod gate_service_server {
                 "/raftsman.v1.GateService/ListGates" => {
                     #[allow(non_camel_case_types)]
                     struct ListGatesSvc<T: GateService>(pub Arc<T>);
-                    impl<T: GateService> tonic::server::UnaryService<super::ListGatesRequest> for ListGatesSvc<T> {
+                    impl<
+                        T: GateService,
+                    > tonic::server::UnaryService<super::ListGatesRequest>
+                    for ListGatesSvc<T> {
                         type Response = super::ListGatesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ListGatesRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListGatesRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as GateService>::list_gates(&inner, request).await };
+                            let fut = async move {
+                                <T as GateService>::list_gates(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -11127,12 +12348,23 @@ pub mod gate_service_server {
                 "/raftsman.v1.GateService/GetGate" => {
                     #[allow(non_camel_case_types)]
                     struct GetGateSvc<T: GateService>(pub Arc<T>);
-                    impl<T: GateService> tonic::server::UnaryService<super::GetGateRequest> for GetGateSvc<T> {
+                    impl<
+                        T: GateService,
+                    > tonic::server::UnaryService<super::GetGateRequest>
+                    for GetGateSvc<T> {
                         type Response = super::GetGateResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::GetGateRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetGateRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as GateService>::get_gate(&inner, request).await };
+                            let fut = async move {
+                                <T as GateService>::get_gate(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -11161,12 +12393,23 @@ pub mod gate_service_server {
                 "/raftsman.v1.GateService/SetGate" => {
                     #[allow(non_camel_case_types)]
                     struct SetGateSvc<T: GateService>(pub Arc<T>);
-                    impl<T: GateService> tonic::server::UnaryService<super::SetGateRequest> for SetGateSvc<T> {
+                    impl<
+                        T: GateService,
+                    > tonic::server::UnaryService<super::SetGateRequest>
+                    for SetGateSvc<T> {
                         type Response = super::SetGateResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::SetGateRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetGateRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as GateService>::set_gate(&inner, request).await };
+                            let fut = async move {
+                                <T as GateService>::set_gate(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -11195,15 +12438,23 @@ pub mod gate_service_server {
                 "/raftsman.v1.GateService/SetGateKey" => {
                     #[allow(non_camel_case_types)]
                     struct SetGateKeySvc<T: GateService>(pub Arc<T>);
-                    impl<T: GateService> tonic::server::UnaryService<super::SetGateKeyRequest> for SetGateKeySvc<T> {
+                    impl<
+                        T: GateService,
+                    > tonic::server::UnaryService<super::SetGateKeyRequest>
+                    for SetGateKeySvc<T> {
                         type Response = super::SetGateKeyResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SetGateKeyRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as GateService>::set_gate_key(&inner, request).await };
+                            let fut = async move {
+                                <T as GateService>::set_gate_key(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -11232,16 +12483,23 @@ pub mod gate_service_server {
                 "/raftsman.v1.GateService/ReleaseGateKey" => {
                     #[allow(non_camel_case_types)]
                     struct ReleaseGateKeySvc<T: GateService>(pub Arc<T>);
-                    impl<T: GateService> tonic::server::UnaryService<super::ReleaseGateKeyRequest> for ReleaseGateKeySvc<T> {
+                    impl<
+                        T: GateService,
+                    > tonic::server::UnaryService<super::ReleaseGateKeyRequest>
+                    for ReleaseGateKeySvc<T> {
                         type Response = super::ReleaseGateKeyResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ReleaseGateKeyRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as GateService>::release_gate_key(&inner, request).await };
+                            let fut = async move {
+                                <T as GateService>::release_gate_key(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -11270,15 +12528,23 @@ pub mod gate_service_server {
                 "/raftsman.v1.GateService/DeleteGate" => {
                     #[allow(non_camel_case_types)]
                     struct DeleteGateSvc<T: GateService>(pub Arc<T>);
-                    impl<T: GateService> tonic::server::UnaryService<super::DeleteGateRequest> for DeleteGateSvc<T> {
+                    impl<
+                        T: GateService,
+                    > tonic::server::UnaryService<super::DeleteGateRequest>
+                    for DeleteGateSvc<T> {
                         type Response = super::DeleteGateResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeleteGateRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as GateService>::delete_gate(&inner, request).await };
+                            let fut = async move {
+                                <T as GateService>::delete_gate(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -11304,13 +12570,25 @@ pub mod gate_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -11426,8 +12704,10 @@ pub struct Feedback {
     pub kind: ::prost::alloc::string::String,
     /// The job's parameters, as submitted.
     #[prost(btree_map = "string, string", tag = "6")]
-    pub params:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// The revision of the job that the run used.
     #[prost(uint64, tag = "7")]
     pub revision: u64,
@@ -11761,10 +13041,10 @@ pub mod job_client_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Delivers the result of each run to a JobClient at least once, and manages feedback that has not been acknowledged.
     #[derive(Debug, Clone)]
     pub struct JobClientServiceClient<T> {
@@ -11804,13 +13084,14 @@ pub mod job_client_service_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             JobClientServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -11851,16 +13132,25 @@ pub mod job_client_service_client {
         pub async fn listen(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::ListenRequest>,
-        ) -> std::result::Result<tonic::Response<tonic::codec::Streaming<super::ListenResponse>>, tonic::Status>
-        {
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ListenResponse>>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobClientService/Listen");
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobClientService/Listen",
+            );
             let mut req = request.into_streaming_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobClientService", "Listen"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobClientService", "Listen"));
             self.inner.streaming(req, path, codec).await
         }
         /// Long-polls for feedback and acknowledges feedback that has been handled. This is the alternative to Listen for a
@@ -11874,40 +13164,67 @@ pub mod job_client_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobClientService/Hear");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobClientService/Hear",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobClientService", "Hear"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobClientService", "Hear"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists a node group's unacknowledged feedback and dead letters, ordered by run.
         pub async fn list_feedback(
             &mut self,
             request: impl tonic::IntoRequest<super::ListFeedbackRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListFeedbackResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListFeedbackResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobClientService/ListFeedback");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobClientService/ListFeedback",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobClientService", "ListFeedback"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobClientService", "ListFeedback"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the node groups that have or have had feedback, with their counters.
         pub async fn list_feedback_groups(
             &mut self,
             request: impl tonic::IntoRequest<super::ListFeedbackGroupsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListFeedbackGroupsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListFeedbackGroupsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path =
-                http::uri::PathAndQuery::from_static("/raftsman.v1.JobClientService/ListFeedbackGroups");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobClientService/ListFeedbackGroups",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("raftsman.v1.JobClientService", "ListFeedbackGroups"));
+                .insert(
+                    GrpcMethod::new("raftsman.v1.JobClientService", "ListFeedbackGroups"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Redelivers feedback immediately and resets its attempt count. Applies to dead letters and to feedback that is
@@ -11915,28 +13232,50 @@ pub mod job_client_service_client {
         pub async fn retry_feedback(
             &mut self,
             request: impl tonic::IntoRequest<super::RetryFeedbackRequest>,
-        ) -> std::result::Result<tonic::Response<super::RetryFeedbackResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::RetryFeedbackResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobClientService/RetryFeedback");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobClientService/RetryFeedback",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobClientService", "RetryFeedback"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.JobClientService", "RetryFeedback"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Discards feedback so that it is never delivered. Calling it again has no further effect.
         pub async fn drop_feedback(
             &mut self,
             request: impl tonic::IntoRequest<super::DropFeedbackRequest>,
-        ) -> std::result::Result<tonic::Response<super::DropFeedbackResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::DropFeedbackResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.JobClientService/DropFeedback");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobClientService/DropFeedback",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.JobClientService", "DropFeedback"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobClientService", "DropFeedback"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -11950,7 +13289,7 @@ pub mod job_client_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with JobClientServiceServer.
@@ -11958,7 +13297,8 @@ pub mod job_client_service_server {
         /// Server streaming response type for the Listen method.
         type ListenStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ListenResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Opens a stream on which one JobClient receives the feedback of its node group. Only the leader serves the stream;
         /// other JobTrackers reject it with NOT_LEADER. The client first sends ListenHello, and the leader responds with
@@ -11966,8 +13306,7 @@ pub mod job_client_service_server {
         fn listen(
             &self,
             request: tonic::Request<tonic::Streaming<super::ListenRequest>>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::ListenStream>, tonic::Status>>
-        + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::ListenStream>, tonic::Status>> + std::marker::Send;
         /// Long-polls for feedback and acknowledges feedback that has been handled. This is the alternative to Listen for a
         /// JobClient that cannot use streams. The call returns as soon as feedback is available, or after at most one second.
         /// Poll again immediately, on any JobTracker, even while handlers are running. If a JobClient does not poll for a few
@@ -11975,37 +13314,40 @@ pub mod job_client_service_server {
         fn hear(
             &self,
             request: tonic::Request<super::HearRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::HearResponse>, tonic::Status>>
-        + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::HearResponse>, tonic::Status>> + std::marker::Send;
         /// Lists a node group's unacknowledged feedback and dead letters, ordered by run.
         fn list_feedback(
             &self,
             request: tonic::Request<super::ListFeedbackRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListFeedbackResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListFeedbackResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists the node groups that have or have had feedback, with their counters.
         fn list_feedback_groups(
             &self,
             request: tonic::Request<super::ListFeedbackGroupsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListFeedbackGroupsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListFeedbackGroupsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Redelivers feedback immediately and resets its attempt count. Applies to dead letters and to feedback that is
         /// waiting for its next attempt. Calling it again has no further effect.
         fn retry_feedback(
             &self,
             request: tonic::Request<super::RetryFeedbackRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::RetryFeedbackResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::RetryFeedbackResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Discards feedback so that it is never delivered. Calling it again has no further effect.
         fn drop_feedback(
             &self,
             request: tonic::Request<super::DropFeedbackRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::DropFeedbackResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::DropFeedbackResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Delivers the result of each run to a JobClient at least once, and manages feedback that has not been acknowledged.
     #[derive(Debug)]
@@ -12029,7 +13371,10 @@ pub mod job_client_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -12073,7 +13418,10 @@ pub mod job_client_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -12081,16 +13429,26 @@ pub mod job_client_service_server {
                 "/raftsman.v1.JobClientService/Listen" => {
                     #[allow(non_camel_case_types)]
                     struct ListenSvc<T: JobClientService>(pub Arc<T>);
-                    impl<T: JobClientService> tonic::server::StreamingService<super::ListenRequest> for ListenSvc<T> {
+                    impl<
+                        T: JobClientService,
+                    > tonic::server::StreamingService<super::ListenRequest>
+                    for ListenSvc<T> {
                         type Response = super::ListenResponse;
                         type ResponseStream = T::ListenStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::ListenRequest>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::ListenRequest>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobClientService>::listen(&inner, request).await };
+                            let fut = async move {
+                                <T as JobClientService>::listen(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -12119,12 +13477,22 @@ pub mod job_client_service_server {
                 "/raftsman.v1.JobClientService/Hear" => {
                     #[allow(non_camel_case_types)]
                     struct HearSvc<T: JobClientService>(pub Arc<T>);
-                    impl<T: JobClientService> tonic::server::UnaryService<super::HearRequest> for HearSvc<T> {
+                    impl<
+                        T: JobClientService,
+                    > tonic::server::UnaryService<super::HearRequest> for HearSvc<T> {
                         type Response = super::HearResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::HearRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::HearRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as JobClientService>::hear(&inner, request).await };
+                            let fut = async move {
+                                <T as JobClientService>::hear(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -12153,16 +13521,24 @@ pub mod job_client_service_server {
                 "/raftsman.v1.JobClientService/ListFeedback" => {
                     #[allow(non_camel_case_types)]
                     struct ListFeedbackSvc<T: JobClientService>(pub Arc<T>);
-                    impl<T: JobClientService> tonic::server::UnaryService<super::ListFeedbackRequest> for ListFeedbackSvc<T> {
+                    impl<
+                        T: JobClientService,
+                    > tonic::server::UnaryService<super::ListFeedbackRequest>
+                    for ListFeedbackSvc<T> {
                         type Response = super::ListFeedbackResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListFeedbackRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as JobClientService>::list_feedback(&inner, request).await };
+                            let fut = async move {
+                                <T as JobClientService>::list_feedback(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -12191,18 +13567,26 @@ pub mod job_client_service_server {
                 "/raftsman.v1.JobClientService/ListFeedbackGroups" => {
                     #[allow(non_camel_case_types)]
                     struct ListFeedbackGroupsSvc<T: JobClientService>(pub Arc<T>);
-                    impl<T: JobClientService> tonic::server::UnaryService<super::ListFeedbackGroupsRequest>
-                        for ListFeedbackGroupsSvc<T>
-                    {
+                    impl<
+                        T: JobClientService,
+                    > tonic::server::UnaryService<super::ListFeedbackGroupsRequest>
+                    for ListFeedbackGroupsSvc<T> {
                         type Response = super::ListFeedbackGroupsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListFeedbackGroupsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as JobClientService>::list_feedback_groups(&inner, request).await
+                                <T as JobClientService>::list_feedback_groups(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -12232,16 +13616,24 @@ pub mod job_client_service_server {
                 "/raftsman.v1.JobClientService/RetryFeedback" => {
                     #[allow(non_camel_case_types)]
                     struct RetryFeedbackSvc<T: JobClientService>(pub Arc<T>);
-                    impl<T: JobClientService> tonic::server::UnaryService<super::RetryFeedbackRequest> for RetryFeedbackSvc<T> {
+                    impl<
+                        T: JobClientService,
+                    > tonic::server::UnaryService<super::RetryFeedbackRequest>
+                    for RetryFeedbackSvc<T> {
                         type Response = super::RetryFeedbackResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RetryFeedbackRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as JobClientService>::retry_feedback(&inner, request).await };
+                            let fut = async move {
+                                <T as JobClientService>::retry_feedback(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -12270,16 +13662,24 @@ pub mod job_client_service_server {
                 "/raftsman.v1.JobClientService/DropFeedback" => {
                     #[allow(non_camel_case_types)]
                     struct DropFeedbackSvc<T: JobClientService>(pub Arc<T>);
-                    impl<T: JobClientService> tonic::server::UnaryService<super::DropFeedbackRequest> for DropFeedbackSvc<T> {
+                    impl<
+                        T: JobClientService,
+                    > tonic::server::UnaryService<super::DropFeedbackRequest>
+                    for DropFeedbackSvc<T> {
                         type Response = super::DropFeedbackResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DropFeedbackRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as JobClientService>::drop_feedback(&inner, request).await };
+                            let fut = async move {
+                                <T as JobClientService>::drop_feedback(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -12305,13 +13705,25 @@ pub mod job_client_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -12754,10 +14166,10 @@ pub mod monitor_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Provides monitoring data and controls the log levels of JobTrackers.
     #[derive(Debug, Clone)]
     pub struct MonitorServiceClient<T> {
@@ -12789,18 +14201,22 @@ pub mod monitor_service_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> MonitorServiceClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> MonitorServiceClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             MonitorServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -12840,14 +14256,24 @@ pub mod monitor_service_client {
         pub async fn query_series(
             &mut self,
             request: impl tonic::IntoRequest<super::QuerySeriesRequest>,
-        ) -> std::result::Result<tonic::Response<super::QuerySeriesResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::QuerySeriesResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.MonitorService/QuerySeries");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.MonitorService/QuerySeries",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.MonitorService", "QuerySeries"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.MonitorService", "QuerySeries"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns current statistics for each node group. They comprise queue sizes, counters and the latency percentiles of
@@ -12855,14 +14281,24 @@ pub mod monitor_service_client {
         pub async fn list_group_stats(
             &mut self,
             request: impl tonic::IntoRequest<super::ListGroupStatsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListGroupStatsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListGroupStatsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.MonitorService/ListGroupStats");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.MonitorService/ListGroupStats",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.MonitorService", "ListGroupStats"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.MonitorService", "ListGroupStats"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the resource usage of a JobTracker or TaskTracker process. A JobTracker is queried directly, regardless of
@@ -12870,14 +14306,24 @@ pub mod monitor_service_client {
         pub async fn get_process(
             &mut self,
             request: impl tonic::IntoRequest<super::GetProcessRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetProcessResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::GetProcessResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.MonitorService/GetProcess");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.MonitorService/GetProcess",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.MonitorService", "GetProcess"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.MonitorService", "GetProcess"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the slowest log entries on the leader, with a latency breakdown. Other JobTrackers forward the call to the
@@ -12885,28 +14331,50 @@ pub mod monitor_service_client {
         pub async fn list_slow_entries(
             &mut self,
             request: impl tonic::IntoRequest<super::ListSlowEntriesRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListSlowEntriesResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListSlowEntriesResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.MonitorService/ListSlowEntries");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.MonitorService/ListSlowEntries",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.MonitorService", "ListSlowEntries"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.MonitorService", "ListSlowEntries"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns the log filters of JobTrackers.
         pub async fn get_log_level(
             &mut self,
             request: impl tonic::IntoRequest<super::GetLogLevelRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetLogLevelResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::GetLogLevelResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.MonitorService/GetLogLevel");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.MonitorService/GetLogLevel",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.MonitorService", "GetLogLevel"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.MonitorService", "GetLogLevel"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Temporarily changes the log filters of JobTrackers, without a restart. The configured filter is restored
@@ -12914,14 +14382,24 @@ pub mod monitor_service_client {
         pub async fn set_log_level(
             &mut self,
             request: impl tonic::IntoRequest<super::SetLogLevelRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetLogLevelResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SetLogLevelResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.MonitorService/SetLogLevel");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.MonitorService/SetLogLevel",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.MonitorService", "SetLogLevel"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.MonitorService", "SetLogLevel"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -12935,7 +14413,7 @@ pub mod monitor_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with MonitorServiceServer.
@@ -12945,48 +14423,54 @@ pub mod monitor_service_server {
         fn query_series(
             &self,
             request: tonic::Request<super::QuerySeriesRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::QuerySeriesResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::QuerySeriesResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns current statistics for each node group. They comprise queue sizes, counters and the latency percentiles of
         /// the last minute.
         fn list_group_stats(
             &self,
             request: tonic::Request<super::ListGroupStatsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListGroupStatsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListGroupStatsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns the resource usage of a JobTracker or TaskTracker process. A JobTracker is queried directly, regardless of
         /// which JobTracker receives the call. For a TaskTracker, the values come from its most recent sample.
         fn get_process(
             &self,
             request: tonic::Request<super::GetProcessRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetProcessResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetProcessResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists the slowest log entries on the leader, with a latency breakdown. Other JobTrackers forward the call to the
         /// leader.
         fn list_slow_entries(
             &self,
             request: tonic::Request<super::ListSlowEntriesRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListSlowEntriesResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListSlowEntriesResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns the log filters of JobTrackers.
         fn get_log_level(
             &self,
             request: tonic::Request<super::GetLogLevelRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetLogLevelResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetLogLevelResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Temporarily changes the log filters of JobTrackers, without a restart. The configured filter is restored
         /// afterwards.
         fn set_log_level(
             &self,
             request: tonic::Request<super::SetLogLevelRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SetLogLevelResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::SetLogLevelResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Provides monitoring data and controls the log levels of JobTrackers.
     #[derive(Debug)]
@@ -13010,7 +14494,10 @@ pub mod monitor_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -13054,7 +14541,10 @@ pub mod monitor_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -13062,16 +14552,23 @@ pub mod monitor_service_server {
                 "/raftsman.v1.MonitorService/QuerySeries" => {
                     #[allow(non_camel_case_types)]
                     struct QuerySeriesSvc<T: MonitorService>(pub Arc<T>);
-                    impl<T: MonitorService> tonic::server::UnaryService<super::QuerySeriesRequest> for QuerySeriesSvc<T> {
+                    impl<
+                        T: MonitorService,
+                    > tonic::server::UnaryService<super::QuerySeriesRequest>
+                    for QuerySeriesSvc<T> {
                         type Response = super::QuerySeriesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::QuerySeriesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as MonitorService>::query_series(&inner, request).await };
+                            let fut = async move {
+                                <T as MonitorService>::query_series(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -13100,16 +14597,24 @@ pub mod monitor_service_server {
                 "/raftsman.v1.MonitorService/ListGroupStats" => {
                     #[allow(non_camel_case_types)]
                     struct ListGroupStatsSvc<T: MonitorService>(pub Arc<T>);
-                    impl<T: MonitorService> tonic::server::UnaryService<super::ListGroupStatsRequest> for ListGroupStatsSvc<T> {
+                    impl<
+                        T: MonitorService,
+                    > tonic::server::UnaryService<super::ListGroupStatsRequest>
+                    for ListGroupStatsSvc<T> {
                         type Response = super::ListGroupStatsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListGroupStatsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as MonitorService>::list_group_stats(&inner, request).await };
+                            let fut = async move {
+                                <T as MonitorService>::list_group_stats(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -13138,16 +14643,23 @@ pub mod monitor_service_server {
                 "/raftsman.v1.MonitorService/GetProcess" => {
                     #[allow(non_camel_case_types)]
                     struct GetProcessSvc<T: MonitorService>(pub Arc<T>);
-                    impl<T: MonitorService> tonic::server::UnaryService<super::GetProcessRequest> for GetProcessSvc<T> {
+                    impl<
+                        T: MonitorService,
+                    > tonic::server::UnaryService<super::GetProcessRequest>
+                    for GetProcessSvc<T> {
                         type Response = super::GetProcessResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetProcessRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as MonitorService>::get_process(&inner, request).await };
+                            let fut = async move {
+                                <T as MonitorService>::get_process(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -13176,16 +14688,23 @@ pub mod monitor_service_server {
                 "/raftsman.v1.MonitorService/ListSlowEntries" => {
                     #[allow(non_camel_case_types)]
                     struct ListSlowEntriesSvc<T: MonitorService>(pub Arc<T>);
-                    impl<T: MonitorService> tonic::server::UnaryService<super::ListSlowEntriesRequest> for ListSlowEntriesSvc<T> {
+                    impl<
+                        T: MonitorService,
+                    > tonic::server::UnaryService<super::ListSlowEntriesRequest>
+                    for ListSlowEntriesSvc<T> {
                         type Response = super::ListSlowEntriesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListSlowEntriesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as MonitorService>::list_slow_entries(&inner, request).await
+                                <T as MonitorService>::list_slow_entries(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -13215,16 +14734,23 @@ pub mod monitor_service_server {
                 "/raftsman.v1.MonitorService/GetLogLevel" => {
                     #[allow(non_camel_case_types)]
                     struct GetLogLevelSvc<T: MonitorService>(pub Arc<T>);
-                    impl<T: MonitorService> tonic::server::UnaryService<super::GetLogLevelRequest> for GetLogLevelSvc<T> {
+                    impl<
+                        T: MonitorService,
+                    > tonic::server::UnaryService<super::GetLogLevelRequest>
+                    for GetLogLevelSvc<T> {
                         type Response = super::GetLogLevelResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetLogLevelRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as MonitorService>::get_log_level(&inner, request).await };
+                            let fut = async move {
+                                <T as MonitorService>::get_log_level(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -13253,16 +14779,23 @@ pub mod monitor_service_server {
                 "/raftsman.v1.MonitorService/SetLogLevel" => {
                     #[allow(non_camel_case_types)]
                     struct SetLogLevelSvc<T: MonitorService>(pub Arc<T>);
-                    impl<T: MonitorService> tonic::server::UnaryService<super::SetLogLevelRequest> for SetLogLevelSvc<T> {
+                    impl<
+                        T: MonitorService,
+                    > tonic::server::UnaryService<super::SetLogLevelRequest>
+                    for SetLogLevelSvc<T> {
                         type Response = super::SetLogLevelResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SetLogLevelRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as MonitorService>::set_log_level(&inner, request).await };
+                            let fut = async move {
+                                <T as MonitorService>::set_log_level(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -13288,13 +14821,25 @@ pub mod monitor_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -13412,8 +14957,10 @@ pub struct Node {
     pub own_capacity: u32,
     /// The labels that the TaskTracker offers.
     #[prost(btree_map = "string, string", tag = "37")]
-    pub labels:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// TaskTrackers only. True if it gets no job of the kind `sh`, although `kinds` is empty.
     #[prost(bool, tag = "38")]
     pub excludes_commands: bool,
@@ -13988,10 +15535,10 @@ pub mod node_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Lists nodes, their connection history and node groups, and pauses dispatch to them. Pauses and drains are replicated,
     /// so they survive failovers and restarts. The calls are safe to retry: setting a state that is already set changes
     /// nothing, and the response reports that.
@@ -14025,18 +15572,22 @@ pub mod node_service_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> NodeServiceClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> NodeServiceClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             NodeServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -14076,42 +15627,72 @@ pub mod node_service_client {
         pub async fn list_nodes(
             &mut self,
             request: impl tonic::IntoRequest<super::ListNodesRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListNodesResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListNodesResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/ListNodes");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/ListNodes",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "ListNodes"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "ListNodes"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the connect and disconnect events of nodes, newest first.
         pub async fn list_node_events(
             &mut self,
             request: impl tonic::IntoRequest<super::ListNodeEventsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListNodeEventsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListNodeEventsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/ListNodeEvents");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/ListNodeEvents",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "ListNodeEvents"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "ListNodeEvents"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists node groups with their TaskTracker and job counts.
         pub async fn list_node_groups(
             &mut self,
             request: impl tonic::IntoRequest<super::ListNodeGroupsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListNodeGroupsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListNodeGroupsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/ListNodeGroups");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/ListNodeGroups",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "ListNodeGroups"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "ListNodeGroups"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns how many slots a node group could use now, for autoscalers. The read is always linearizable, so the call fails
@@ -14119,14 +15700,24 @@ pub mod node_service_client {
         pub async fn get_usable_slots(
             &mut self,
             request: impl tonic::IntoRequest<super::GetUsableSlotsRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetUsableSlotsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::GetUsableSlotsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/GetUsableSlots");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/GetUsableSlots",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "GetUsableSlots"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "GetUsableSlots"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Deletes a node group. Fails with GROUP_IN_USE while the group has active jobs, retained runs or online
@@ -14134,14 +15725,24 @@ pub mod node_service_client {
         pub async fn delete_node_group(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteNodeGroupRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeleteNodeGroupResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteNodeGroupResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/DeleteNodeGroup");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/DeleteNodeGroup",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "DeleteNodeGroup"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "DeleteNodeGroup"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Pauses dispatch for a node group. Running jobs continue. Runs that become due stay queued until the group is
@@ -14149,42 +15750,72 @@ pub mod node_service_client {
         pub async fn pause_group(
             &mut self,
             request: impl tonic::IntoRequest<super::PauseGroupRequest>,
-        ) -> std::result::Result<tonic::Response<super::PauseGroupResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::PauseGroupResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/PauseGroup");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/PauseGroup",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "PauseGroup"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "PauseGroup"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Resumes dispatch for a paused node group. It also takes the group out of a pause of all groups.
         pub async fn resume_group(
             &mut self,
             request: impl tonic::IntoRequest<super::ResumeGroupRequest>,
-        ) -> std::result::Result<tonic::Response<super::ResumeGroupResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ResumeGroupResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/ResumeGroup");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/ResumeGroup",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "ResumeGroup"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "ResumeGroup"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Pauses dispatch for every node group, including those that are created later. Requires a token without a scope.
         pub async fn pause_all_groups(
             &mut self,
             request: impl tonic::IntoRequest<super::PauseAllGroupsRequest>,
-        ) -> std::result::Result<tonic::Response<super::PauseAllGroupsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::PauseAllGroupsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/PauseAllGroups");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/PauseAllGroups",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "PauseAllGroups"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "PauseAllGroups"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lifts the pause of all node groups. The pauses of single groups and suspensions remain. Requires a token without a
@@ -14192,14 +15823,24 @@ pub mod node_service_client {
         pub async fn resume_all_groups(
             &mut self,
             request: impl tonic::IntoRequest<super::ResumeAllGroupsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ResumeAllGroupsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ResumeAllGroupsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/ResumeAllGroups");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/ResumeAllGroups",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "ResumeAllGroups"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "ResumeAllGroups"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists what operators have paused, suspended or silenced as a whole. A scoped token gets the node groups and jobs
@@ -14207,14 +15848,24 @@ pub mod node_service_client {
         pub async fn list_pauses(
             &mut self,
             request: impl tonic::IntoRequest<super::ListPausesRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListPausesResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListPausesResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/ListPauses");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/ListPauses",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "ListPauses"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "ListPauses"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Cancels one batch of the node group's one-shot jobs that have never started. Repeat the call with `next_page_token`
@@ -14223,14 +15874,24 @@ pub mod node_service_client {
         pub async fn cancel_waiting(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelWaitingRequest>,
-        ) -> std::result::Result<tonic::Response<super::CancelWaitingResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::CancelWaitingResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/CancelWaiting");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/CancelWaiting",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "CancelWaiting"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "CancelWaiting"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Stops dispatching jobs to a TaskTracker. Running jobs continue. The drain lasts until the TaskTracker is undrained,
@@ -14238,42 +15899,74 @@ pub mod node_service_client {
         pub async fn drain_task_tracker(
             &mut self,
             request: impl tonic::IntoRequest<super::DrainTaskTrackerRequest>,
-        ) -> std::result::Result<tonic::Response<super::DrainTaskTrackerResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::DrainTaskTrackerResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/DrainTaskTracker");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/DrainTaskTracker",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "DrainTaskTracker"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "DrainTaskTracker"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Resumes dispatching jobs to a drained TaskTracker.
         pub async fn undrain_task_tracker(
             &mut self,
             request: impl tonic::IntoRequest<super::UndrainTaskTrackerRequest>,
-        ) -> std::result::Result<tonic::Response<super::UndrainTaskTrackerResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::UndrainTaskTrackerResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/UndrainTaskTracker");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/UndrainTaskTracker",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "UndrainTaskTracker"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.NodeService", "UndrainTaskTracker"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Sets a TaskTracker's concurrency. Lowering it does not interrupt running executions.
         pub async fn set_slots(
             &mut self,
             request: impl tonic::IntoRequest<super::SetSlotsRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetSlotsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SetSlotsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.NodeService/SetSlots");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.NodeService/SetSlots",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.NodeService", "SetSlots"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.NodeService", "SetSlots"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -14287,7 +15980,7 @@ pub mod node_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with NodeServiceServer.
@@ -14297,108 +15990,122 @@ pub mod node_service_server {
         fn list_nodes(
             &self,
             request: tonic::Request<super::ListNodesRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListNodesResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListNodesResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists the connect and disconnect events of nodes, newest first.
         fn list_node_events(
             &self,
             request: tonic::Request<super::ListNodeEventsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListNodeEventsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListNodeEventsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists node groups with their TaskTracker and job counts.
         fn list_node_groups(
             &self,
             request: tonic::Request<super::ListNodeGroupsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListNodeGroupsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListNodeGroupsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns how many slots a node group could use now, for autoscalers. The read is always linearizable, so the call fails
         /// with NO_LEADER instead of reporting an outdated number. It fails with GROUP_NOT_FOUND for an unknown group.
         fn get_usable_slots(
             &self,
             request: tonic::Request<super::GetUsableSlotsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetUsableSlotsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetUsableSlotsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Deletes a node group. Fails with GROUP_IN_USE while the group has active jobs, retained runs or online
         /// TaskTrackers.
         fn delete_node_group(
             &self,
             request: tonic::Request<super::DeleteNodeGroupRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::DeleteNodeGroupResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::DeleteNodeGroupResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Pauses dispatch for a node group. Running jobs continue. Runs that become due stay queued until the group is
         /// resumed. They do not count as misfires, but start deadlines still apply.
         fn pause_group(
             &self,
             request: tonic::Request<super::PauseGroupRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::PauseGroupResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::PauseGroupResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Resumes dispatch for a paused node group. It also takes the group out of a pause of all groups.
         fn resume_group(
             &self,
             request: tonic::Request<super::ResumeGroupRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ResumeGroupResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ResumeGroupResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Pauses dispatch for every node group, including those that are created later. Requires a token without a scope.
         fn pause_all_groups(
             &self,
             request: tonic::Request<super::PauseAllGroupsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::PauseAllGroupsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::PauseAllGroupsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lifts the pause of all node groups. The pauses of single groups and suspensions remain. Requires a token without a
         /// scope.
         fn resume_all_groups(
             &self,
             request: tonic::Request<super::ResumeAllGroupsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ResumeAllGroupsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ResumeAllGroupsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists what operators have paused, suspended or silenced as a whole. A scoped token gets the node groups and jobs
         /// within its scope, and the pauses of the whole cluster.
         fn list_pauses(
             &self,
             request: tonic::Request<super::ListPausesRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListPausesResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListPausesResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Cancels one batch of the node group's one-shot jobs that have never started. Repeat the call with `next_page_token`
         /// and a new idempotency key until the token is empty. It spares schedules, on-demand jobs, steps, retries, parked runs,
         /// jobs that a restore holds, and jobs that were submitted or changed after the first call.
         fn cancel_waiting(
             &self,
             request: tonic::Request<super::CancelWaitingRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::CancelWaitingResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::CancelWaitingResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Stops dispatching jobs to a TaskTracker. Running jobs continue. The drain lasts until the TaskTracker is undrained,
         /// even across reconnects and restarts.
         fn drain_task_tracker(
             &self,
             request: tonic::Request<super::DrainTaskTrackerRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::DrainTaskTrackerResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::DrainTaskTrackerResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Resumes dispatching jobs to a drained TaskTracker.
         fn undrain_task_tracker(
             &self,
             request: tonic::Request<super::UndrainTaskTrackerRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::UndrainTaskTrackerResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::UndrainTaskTrackerResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Sets a TaskTracker's concurrency. Lowering it does not interrupt running executions.
         fn set_slots(
             &self,
             request: tonic::Request<super::SetSlotsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SetSlotsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::SetSlotsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Lists nodes, their connection history and node groups, and pauses dispatch to them. Pauses and drains are replicated,
     /// so they survive failovers and restarts. The calls are safe to retry: setting a state that is already set changes
@@ -14424,7 +16131,10 @@ pub mod node_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -14468,7 +16178,10 @@ pub mod node_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -14476,12 +16189,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/ListNodes" => {
                     #[allow(non_camel_case_types)]
                     struct ListNodesSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::ListNodesRequest> for ListNodesSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ListNodesRequest>
+                    for ListNodesSvc<T> {
                         type Response = super::ListNodesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ListNodesRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListNodesRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeService>::list_nodes(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::list_nodes(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14510,16 +16234,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/ListNodeEvents" => {
                     #[allow(non_camel_case_types)]
                     struct ListNodeEventsSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::ListNodeEventsRequest> for ListNodeEventsSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ListNodeEventsRequest>
+                    for ListNodeEventsSvc<T> {
                         type Response = super::ListNodeEventsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListNodeEventsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeService>::list_node_events(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::list_node_events(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14548,16 +16279,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/ListNodeGroups" => {
                     #[allow(non_camel_case_types)]
                     struct ListNodeGroupsSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::ListNodeGroupsRequest> for ListNodeGroupsSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ListNodeGroupsRequest>
+                    for ListNodeGroupsSvc<T> {
                         type Response = super::ListNodeGroupsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListNodeGroupsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeService>::list_node_groups(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::list_node_groups(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14586,16 +16324,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/GetUsableSlots" => {
                     #[allow(non_camel_case_types)]
                     struct GetUsableSlotsSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::GetUsableSlotsRequest> for GetUsableSlotsSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::GetUsableSlotsRequest>
+                    for GetUsableSlotsSvc<T> {
                         type Response = super::GetUsableSlotsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetUsableSlotsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeService>::get_usable_slots(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::get_usable_slots(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14624,16 +16369,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/DeleteNodeGroup" => {
                     #[allow(non_camel_case_types)]
                     struct DeleteNodeGroupSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::DeleteNodeGroupRequest> for DeleteNodeGroupSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::DeleteNodeGroupRequest>
+                    for DeleteNodeGroupSvc<T> {
                         type Response = super::DeleteNodeGroupResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeleteNodeGroupRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeService>::delete_node_group(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::delete_node_group(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14662,15 +16414,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/PauseGroup" => {
                     #[allow(non_camel_case_types)]
                     struct PauseGroupSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::PauseGroupRequest> for PauseGroupSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::PauseGroupRequest>
+                    for PauseGroupSvc<T> {
                         type Response = super::PauseGroupResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PauseGroupRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeService>::pause_group(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::pause_group(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14699,15 +16459,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/ResumeGroup" => {
                     #[allow(non_camel_case_types)]
                     struct ResumeGroupSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::ResumeGroupRequest> for ResumeGroupSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ResumeGroupRequest>
+                    for ResumeGroupSvc<T> {
                         type Response = super::ResumeGroupResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ResumeGroupRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeService>::resume_group(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::resume_group(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14736,16 +16504,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/PauseAllGroups" => {
                     #[allow(non_camel_case_types)]
                     struct PauseAllGroupsSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::PauseAllGroupsRequest> for PauseAllGroupsSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::PauseAllGroupsRequest>
+                    for PauseAllGroupsSvc<T> {
                         type Response = super::PauseAllGroupsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PauseAllGroupsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeService>::pause_all_groups(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::pause_all_groups(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14774,16 +16549,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/ResumeAllGroups" => {
                     #[allow(non_camel_case_types)]
                     struct ResumeAllGroupsSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::ResumeAllGroupsRequest> for ResumeAllGroupsSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ResumeAllGroupsRequest>
+                    for ResumeAllGroupsSvc<T> {
                         type Response = super::ResumeAllGroupsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ResumeAllGroupsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeService>::resume_all_groups(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::resume_all_groups(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14812,15 +16594,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/ListPauses" => {
                     #[allow(non_camel_case_types)]
                     struct ListPausesSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::ListPausesRequest> for ListPausesSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::ListPausesRequest>
+                    for ListPausesSvc<T> {
                         type Response = super::ListPausesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListPausesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeService>::list_pauses(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::list_pauses(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14849,16 +16639,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/CancelWaiting" => {
                     #[allow(non_camel_case_types)]
                     struct CancelWaitingSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::CancelWaitingRequest> for CancelWaitingSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::CancelWaitingRequest>
+                    for CancelWaitingSvc<T> {
                         type Response = super::CancelWaitingResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::CancelWaitingRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeService>::cancel_waiting(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::cancel_waiting(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14887,16 +16684,24 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/DrainTaskTracker" => {
                     #[allow(non_camel_case_types)]
                     struct DrainTaskTrackerSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::DrainTaskTrackerRequest> for DrainTaskTrackerSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::DrainTaskTrackerRequest>
+                    for DrainTaskTrackerSvc<T> {
                         type Response = super::DrainTaskTrackerResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DrainTaskTrackerRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeService>::drain_task_tracker(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::drain_task_tracker(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14925,18 +16730,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/UndrainTaskTracker" => {
                     #[allow(non_camel_case_types)]
                     struct UndrainTaskTrackerSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::UndrainTaskTrackerRequest>
-                        for UndrainTaskTrackerSvc<T>
-                    {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::UndrainTaskTrackerRequest>
+                    for UndrainTaskTrackerSvc<T> {
                         type Response = super::UndrainTaskTrackerResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::UndrainTaskTrackerRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as NodeService>::undrain_task_tracker(&inner, request).await
+                                <T as NodeService>::undrain_task_tracker(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -14966,12 +16776,23 @@ pub mod node_service_server {
                 "/raftsman.v1.NodeService/SetSlots" => {
                     #[allow(non_camel_case_types)]
                     struct SetSlotsSvc<T: NodeService>(pub Arc<T>);
-                    impl<T: NodeService> tonic::server::UnaryService<super::SetSlotsRequest> for SetSlotsSvc<T> {
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::SetSlotsRequest>
+                    for SetSlotsSvc<T> {
                         type Response = super::SetSlotsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::SetSlotsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetSlotsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeService>::set_slots(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeService>::set_slots(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -14997,13 +16818,25 @@ pub mod node_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -15994,10 +17827,10 @@ pub mod schedule_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Applies job definitions, reads and restores their revisions, and lists schedules with their recent results. Every
     /// JobTracker accepts every call.
     #[derive(Debug, Clone)]
@@ -16038,13 +17871,14 @@ pub mod schedule_service_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             ScheduleServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -16085,14 +17919,24 @@ pub mod schedule_service_client {
         pub async fn apply_jobs(
             &mut self,
             request: impl tonic::IntoRequest<super::ApplyJobsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ApplyJobsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ApplyJobsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ScheduleService/ApplyJobs");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/ApplyJobs",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ApplyJobs"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ApplyJobs"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Removes jobs from a job set and ends their schedules. Runs that are due, executing or waiting for a retry finish,
@@ -16100,14 +17944,24 @@ pub mod schedule_service_client {
         pub async fn prune_jobs(
             &mut self,
             request: impl tonic::IntoRequest<super::PruneJobsRequest>,
-        ) -> std::result::Result<tonic::Response<super::PruneJobsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::PruneJobsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ScheduleService/PruneJobs");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/PruneJobs",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ScheduleService", "PruneJobs"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "PruneJobs"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Creates a cron or repeat job, or changes the one with the same task id without an extra or a lost run. An identical job is
@@ -16116,14 +17970,24 @@ pub mod schedule_service_client {
         pub async fn put_schedule(
             &mut self,
             request: impl tonic::IntoRequest<super::PutScheduleRequest>,
-        ) -> std::result::Result<tonic::Response<super::PutScheduleResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::PutScheduleResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ScheduleService/PutSchedule");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/PutSchedule",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ScheduleService", "PutSchedule"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "PutSchedule"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Deletes a schedule with its history. While a run is executing, it cancels the schedule instead. The call fails if an active
@@ -16131,14 +17995,26 @@ pub mod schedule_service_client {
         pub async fn delete_schedule(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteScheduleRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeleteScheduleResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteScheduleResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ScheduleService/DeleteSchedule");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/DeleteSchedule",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ScheduleService", "DeleteSchedule"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.ScheduleService", "DeleteSchedule"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Reports the schedules that a process has in its code, and prunes those that no process of the application has
@@ -16147,42 +18023,74 @@ pub mod schedule_service_client {
         pub async fn declare_schedules(
             &mut self,
             request: impl tonic::IntoRequest<super::DeclareSchedulesRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeclareSchedulesResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::DeclareSchedulesResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ScheduleService/DeclareSchedules");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/DeclareSchedules",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ScheduleService", "DeclareSchedules"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.ScheduleService", "DeclareSchedules"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the members of a job set, ordered by node group and task id.
         pub async fn list_job_set(
             &mut self,
             request: impl tonic::IntoRequest<super::ListJobSetRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListJobSetResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListJobSetResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ScheduleService/ListJobSet");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/ListJobSet",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListJobSet"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListJobSet"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the retained revisions of a job, newest first. A job retains its last 20 changes.
         pub async fn list_revisions(
             &mut self,
             request: impl tonic::IntoRequest<super::ListRevisionsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListRevisionsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListRevisionsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ScheduleService/ListRevisions");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/ListRevisions",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListRevisions"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListRevisions"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Updates an active job to the specification of an earlier revision, creating its next revision. Secret parameters
@@ -16190,28 +18098,48 @@ pub mod schedule_service_client {
         pub async fn rollback_job(
             &mut self,
             request: impl tonic::IntoRequest<super::RollbackJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::RollbackJobResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::RollbackJobResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ScheduleService/RollbackJob");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/RollbackJob",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ScheduleService", "RollbackJob"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "RollbackJob"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists active periodic jobs with their recent results. Failing and overdue jobs come first.
         pub async fn list_schedules(
             &mut self,
             request: impl tonic::IntoRequest<super::ListSchedulesRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListSchedulesResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListSchedulesResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ScheduleService/ListSchedules");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/ListSchedules",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListSchedules"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListSchedules"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists what needs a person among all jobs within the caller's scope, including the pending approvals. Runs that have
@@ -16219,14 +18147,24 @@ pub mod schedule_service_client {
         pub async fn list_problems(
             &mut self,
             request: impl tonic::IntoRequest<super::ListProblemsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListProblemsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListProblemsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ScheduleService/ListProblems");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/ListProblems",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListProblems"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListProblems"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the runs that are planned in a time range: the occurrences of cron and repeat jobs, and delayed one-shot jobs.
@@ -16234,28 +18172,50 @@ pub mod schedule_service_client {
         pub async fn list_upcoming_runs(
             &mut self,
             request: impl tonic::IntoRequest<super::ListUpcomingRunsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListUpcomingRunsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListUpcomingRunsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ScheduleService/ListUpcomingRuns");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/ListUpcomingRuns",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListUpcomingRuns"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.ScheduleService", "ListUpcomingRuns"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists cron and repeat jobs, each with its past runs, planned runs and pauses in a time range.
         pub async fn get_timeline(
             &mut self,
             request: impl tonic::IntoRequest<super::GetTimelineRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetTimelineResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::GetTimelineResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.ScheduleService/GetTimeline");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/GetTimeline",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.ScheduleService", "GetTimeline"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "GetTimeline"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -16269,7 +18229,7 @@ pub mod schedule_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ScheduleServiceServer.
@@ -16280,95 +18240,107 @@ pub mod schedule_service_server {
         fn apply_jobs(
             &self,
             request: tonic::Request<super::ApplyJobsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ApplyJobsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ApplyJobsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Removes jobs from a job set and ends their schedules. Runs that are due, executing or waiting for a retry finish,
         /// and the history stays. Jobs of other sets are left alone. A call holds at most 1,000 jobs.
         fn prune_jobs(
             &self,
             request: tonic::Request<super::PruneJobsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::PruneJobsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::PruneJobsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Creates a cron or repeat job, or changes the one with the same task id without an extra or a lost run. An identical job is
         /// left alone, even if it has finished, and a suspended one stays suspended. The call fails if an active job that is not a
         /// schedule has the task id.
         fn put_schedule(
             &self,
             request: tonic::Request<super::PutScheduleRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::PutScheduleResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::PutScheduleResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Deletes a schedule with its history. While a run is executing, it cancels the schedule instead. The call fails if an active
         /// job that is not a schedule has the task id.
         fn delete_schedule(
             &self,
             request: tonic::Request<super::DeleteScheduleRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::DeleteScheduleResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::DeleteScheduleResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Reports the schedules that a process has in its code, and prunes those that no process of the application has
         /// declared for `prune_after`. Put the schedules first, and repeat this call until the process stops. It is always
         /// safe to retry.
         fn declare_schedules(
             &self,
             request: tonic::Request<super::DeclareSchedulesRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::DeclareSchedulesResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::DeclareSchedulesResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists the members of a job set, ordered by node group and task id.
         fn list_job_set(
             &self,
             request: tonic::Request<super::ListJobSetRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListJobSetResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListJobSetResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists the retained revisions of a job, newest first. A job retains its last 20 changes.
         fn list_revisions(
             &self,
             request: tonic::Request<super::ListRevisionsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListRevisionsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListRevisionsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Updates an active job to the specification of an earlier revision, creating its next revision. Secret parameters
         /// keep their current values.
         fn rollback_job(
             &self,
             request: tonic::Request<super::RollbackJobRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::RollbackJobResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::RollbackJobResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists active periodic jobs with their recent results. Failing and overdue jobs come first.
         fn list_schedules(
             &self,
             request: tonic::Request<super::ListSchedulesRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListSchedulesResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListSchedulesResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists what needs a person among all jobs within the caller's scope, including the pending approvals. Runs that have
         /// one cause share an entry.
         fn list_problems(
             &self,
             request: tonic::Request<super::ListProblemsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListProblemsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListProblemsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists the runs that are planned in a time range: the occurrences of cron and repeat jobs, and delayed one-shot jobs.
         /// Occurrences that a suspension will skip are left out.
         fn list_upcoming_runs(
             &self,
             request: tonic::Request<super::ListUpcomingRunsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListUpcomingRunsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListUpcomingRunsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists cron and repeat jobs, each with its past runs, planned runs and pauses in a time range.
         fn get_timeline(
             &self,
             request: tonic::Request<super::GetTimelineRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetTimelineResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetTimelineResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Applies job definitions, reads and restores their revisions, and lists schedules with their recent results. Every
     /// JobTracker accepts every call.
@@ -16393,7 +18365,10 @@ pub mod schedule_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -16437,7 +18412,10 @@ pub mod schedule_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -16445,13 +18423,23 @@ pub mod schedule_service_server {
                 "/raftsman.v1.ScheduleService/ApplyJobs" => {
                     #[allow(non_camel_case_types)]
                     struct ApplyJobsSvc<T: ScheduleService>(pub Arc<T>);
-                    impl<T: ScheduleService> tonic::server::UnaryService<super::ApplyJobsRequest> for ApplyJobsSvc<T> {
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ApplyJobsRequest>
+                    for ApplyJobsSvc<T> {
                         type Response = super::ApplyJobsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ApplyJobsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ApplyJobsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ScheduleService>::apply_jobs(&inner, request).await };
+                            let fut = async move {
+                                <T as ScheduleService>::apply_jobs(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -16480,13 +18468,23 @@ pub mod schedule_service_server {
                 "/raftsman.v1.ScheduleService/PruneJobs" => {
                     #[allow(non_camel_case_types)]
                     struct PruneJobsSvc<T: ScheduleService>(pub Arc<T>);
-                    impl<T: ScheduleService> tonic::server::UnaryService<super::PruneJobsRequest> for PruneJobsSvc<T> {
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::PruneJobsRequest>
+                    for PruneJobsSvc<T> {
                         type Response = super::PruneJobsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::PruneJobsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PruneJobsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ScheduleService>::prune_jobs(&inner, request).await };
+                            let fut = async move {
+                                <T as ScheduleService>::prune_jobs(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -16515,16 +18513,23 @@ pub mod schedule_service_server {
                 "/raftsman.v1.ScheduleService/PutSchedule" => {
                     #[allow(non_camel_case_types)]
                     struct PutScheduleSvc<T: ScheduleService>(pub Arc<T>);
-                    impl<T: ScheduleService> tonic::server::UnaryService<super::PutScheduleRequest> for PutScheduleSvc<T> {
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::PutScheduleRequest>
+                    for PutScheduleSvc<T> {
                         type Response = super::PutScheduleResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PutScheduleRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ScheduleService>::put_schedule(&inner, request).await };
+                            let fut = async move {
+                                <T as ScheduleService>::put_schedule(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -16553,16 +18558,24 @@ pub mod schedule_service_server {
                 "/raftsman.v1.ScheduleService/DeleteSchedule" => {
                     #[allow(non_camel_case_types)]
                     struct DeleteScheduleSvc<T: ScheduleService>(pub Arc<T>);
-                    impl<T: ScheduleService> tonic::server::UnaryService<super::DeleteScheduleRequest> for DeleteScheduleSvc<T> {
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::DeleteScheduleRequest>
+                    for DeleteScheduleSvc<T> {
                         type Response = super::DeleteScheduleResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeleteScheduleRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ScheduleService>::delete_schedule(&inner, request).await };
+                            let fut = async move {
+                                <T as ScheduleService>::delete_schedule(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -16591,18 +18604,23 @@ pub mod schedule_service_server {
                 "/raftsman.v1.ScheduleService/DeclareSchedules" => {
                     #[allow(non_camel_case_types)]
                     struct DeclareSchedulesSvc<T: ScheduleService>(pub Arc<T>);
-                    impl<T: ScheduleService> tonic::server::UnaryService<super::DeclareSchedulesRequest>
-                        for DeclareSchedulesSvc<T>
-                    {
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::DeclareSchedulesRequest>
+                    for DeclareSchedulesSvc<T> {
                         type Response = super::DeclareSchedulesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeclareSchedulesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as ScheduleService>::declare_schedules(&inner, request).await
+                                <T as ScheduleService>::declare_schedules(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -16632,16 +18650,23 @@ pub mod schedule_service_server {
                 "/raftsman.v1.ScheduleService/ListJobSet" => {
                     #[allow(non_camel_case_types)]
                     struct ListJobSetSvc<T: ScheduleService>(pub Arc<T>);
-                    impl<T: ScheduleService> tonic::server::UnaryService<super::ListJobSetRequest> for ListJobSetSvc<T> {
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ListJobSetRequest>
+                    for ListJobSetSvc<T> {
                         type Response = super::ListJobSetResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListJobSetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ScheduleService>::list_job_set(&inner, request).await };
+                            let fut = async move {
+                                <T as ScheduleService>::list_job_set(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -16670,16 +18695,24 @@ pub mod schedule_service_server {
                 "/raftsman.v1.ScheduleService/ListRevisions" => {
                     #[allow(non_camel_case_types)]
                     struct ListRevisionsSvc<T: ScheduleService>(pub Arc<T>);
-                    impl<T: ScheduleService> tonic::server::UnaryService<super::ListRevisionsRequest> for ListRevisionsSvc<T> {
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ListRevisionsRequest>
+                    for ListRevisionsSvc<T> {
                         type Response = super::ListRevisionsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListRevisionsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ScheduleService>::list_revisions(&inner, request).await };
+                            let fut = async move {
+                                <T as ScheduleService>::list_revisions(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -16708,16 +18741,23 @@ pub mod schedule_service_server {
                 "/raftsman.v1.ScheduleService/RollbackJob" => {
                     #[allow(non_camel_case_types)]
                     struct RollbackJobSvc<T: ScheduleService>(pub Arc<T>);
-                    impl<T: ScheduleService> tonic::server::UnaryService<super::RollbackJobRequest> for RollbackJobSvc<T> {
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::RollbackJobRequest>
+                    for RollbackJobSvc<T> {
                         type Response = super::RollbackJobResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RollbackJobRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ScheduleService>::rollback_job(&inner, request).await };
+                            let fut = async move {
+                                <T as ScheduleService>::rollback_job(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -16746,16 +18786,24 @@ pub mod schedule_service_server {
                 "/raftsman.v1.ScheduleService/ListSchedules" => {
                     #[allow(non_camel_case_types)]
                     struct ListSchedulesSvc<T: ScheduleService>(pub Arc<T>);
-                    impl<T: ScheduleService> tonic::server::UnaryService<super::ListSchedulesRequest> for ListSchedulesSvc<T> {
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ListSchedulesRequest>
+                    for ListSchedulesSvc<T> {
                         type Response = super::ListSchedulesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListSchedulesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ScheduleService>::list_schedules(&inner, request).await };
+                            let fut = async move {
+                                <T as ScheduleService>::list_schedules(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -16784,16 +18832,23 @@ pub mod schedule_service_server {
                 "/raftsman.v1.ScheduleService/ListProblems" => {
                     #[allow(non_camel_case_types)]
                     struct ListProblemsSvc<T: ScheduleService>(pub Arc<T>);
-                    impl<T: ScheduleService> tonic::server::UnaryService<super::ListProblemsRequest> for ListProblemsSvc<T> {
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ListProblemsRequest>
+                    for ListProblemsSvc<T> {
                         type Response = super::ListProblemsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListProblemsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ScheduleService>::list_problems(&inner, request).await };
+                            let fut = async move {
+                                <T as ScheduleService>::list_problems(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -16822,18 +18877,23 @@ pub mod schedule_service_server {
                 "/raftsman.v1.ScheduleService/ListUpcomingRuns" => {
                     #[allow(non_camel_case_types)]
                     struct ListUpcomingRunsSvc<T: ScheduleService>(pub Arc<T>);
-                    impl<T: ScheduleService> tonic::server::UnaryService<super::ListUpcomingRunsRequest>
-                        for ListUpcomingRunsSvc<T>
-                    {
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ListUpcomingRunsRequest>
+                    for ListUpcomingRunsSvc<T> {
                         type Response = super::ListUpcomingRunsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListUpcomingRunsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as ScheduleService>::list_upcoming_runs(&inner, request).await
+                                <T as ScheduleService>::list_upcoming_runs(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -16863,16 +18923,23 @@ pub mod schedule_service_server {
                 "/raftsman.v1.ScheduleService/GetTimeline" => {
                     #[allow(non_camel_case_types)]
                     struct GetTimelineSvc<T: ScheduleService>(pub Arc<T>);
-                    impl<T: ScheduleService> tonic::server::UnaryService<super::GetTimelineRequest> for GetTimelineSvc<T> {
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::GetTimelineRequest>
+                    for GetTimelineSvc<T> {
                         type Response = super::GetTimelineResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetTimelineRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as ScheduleService>::get_timeline(&inner, request).await };
+                            let fut = async move {
+                                <T as ScheduleService>::get_timeline(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -16898,13 +18965,25 @@ pub mod schedule_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -17088,10 +19167,10 @@ pub mod selection_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Applies an operation to many jobs or runs.
     ///
     /// A selection is the list of ids that SelectJobs returns. The cluster stores nothing about it, so the caller can
@@ -17134,13 +19213,14 @@ pub mod selection_service_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             SelectionServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -17180,14 +19260,24 @@ pub mod selection_service_client {
         pub async fn select_jobs(
             &mut self,
             request: impl tonic::IntoRequest<super::SelectJobsRequest>,
-        ) -> std::result::Result<tonic::Response<super::SelectJobsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SelectJobsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.SelectionService/SelectJobs");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.SelectionService/SelectJobs",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.SelectionService", "SelectJobs"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.SelectionService", "SelectJobs"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Applies one operation to up to 1,000 jobs or runs. Each is handled as by the corresponding single-job call, and a
@@ -17196,14 +19286,24 @@ pub mod selection_service_client {
         pub async fn act_on_jobs(
             &mut self,
             request: impl tonic::IntoRequest<super::ActOnJobsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ActOnJobsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ActOnJobsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.SelectionService/ActOnJobs");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.SelectionService/ActOnJobs",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.SelectionService", "ActOnJobs"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.SelectionService", "ActOnJobs"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -17217,7 +19317,7 @@ pub mod selection_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with SelectionServiceServer.
@@ -17227,18 +19327,20 @@ pub mod selection_service_server {
         fn select_jobs(
             &self,
             request: tonic::Request<super::SelectJobsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SelectJobsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::SelectJobsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Applies one operation to up to 1,000 jobs or runs. Each is handled as by the corresponding single-job call, and a
         /// rejection does not affect the others. If the call fails, it may be partially applied. Retry it with the same
         /// Idempotency, and each operation takes effect once.
         fn act_on_jobs(
             &self,
             request: tonic::Request<super::ActOnJobsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ActOnJobsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ActOnJobsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Applies an operation to many jobs or runs.
     ///
@@ -17265,7 +19367,10 @@ pub mod selection_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -17309,7 +19414,10 @@ pub mod selection_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -17317,16 +19425,23 @@ pub mod selection_service_server {
                 "/raftsman.v1.SelectionService/SelectJobs" => {
                     #[allow(non_camel_case_types)]
                     struct SelectJobsSvc<T: SelectionService>(pub Arc<T>);
-                    impl<T: SelectionService> tonic::server::UnaryService<super::SelectJobsRequest> for SelectJobsSvc<T> {
+                    impl<
+                        T: SelectionService,
+                    > tonic::server::UnaryService<super::SelectJobsRequest>
+                    for SelectJobsSvc<T> {
                         type Response = super::SelectJobsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SelectJobsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as SelectionService>::select_jobs(&inner, request).await };
+                            let fut = async move {
+                                <T as SelectionService>::select_jobs(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -17355,13 +19470,23 @@ pub mod selection_service_server {
                 "/raftsman.v1.SelectionService/ActOnJobs" => {
                     #[allow(non_camel_case_types)]
                     struct ActOnJobsSvc<T: SelectionService>(pub Arc<T>);
-                    impl<T: SelectionService> tonic::server::UnaryService<super::ActOnJobsRequest> for ActOnJobsSvc<T> {
+                    impl<
+                        T: SelectionService,
+                    > tonic::server::UnaryService<super::ActOnJobsRequest>
+                    for ActOnJobsSvc<T> {
                         type Response = super::ActOnJobsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ActOnJobsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ActOnJobsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as SelectionService>::act_on_jobs(&inner, request).await };
+                            let fut = async move {
+                                <T as SelectionService>::act_on_jobs(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -17387,13 +19512,25 @@ pub mod selection_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -17419,7 +19556,10 @@ pub mod selection_service_server {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionRequest {
     /// The content of the message. Exactly one field must be set.
-    #[prost(oneof = "session_request::Message", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(
+        oneof = "session_request::Message",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11"
+    )]
     pub message: ::core::option::Option<session_request::Message>,
 }
 /// Nested message and enum types in `SessionRequest`.
@@ -17467,7 +19607,10 @@ pub mod session_request {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionResponse {
     /// The content of the message. Exactly one field must be set.
-    #[prost(oneof = "session_response::Message", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(
+        oneof = "session_response::Message",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11"
+    )]
     pub message: ::core::option::Option<session_response::Message>,
 }
 /// Nested message and enum types in `SessionResponse`.
@@ -17562,8 +19705,10 @@ pub struct Hello {
     pub pid: u32,
     /// The labels that the TaskTracker offers, at most 32. It also gets jobs that require no labels.
     #[prost(btree_map = "string, string", tag = "15")]
-    pub labels:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// A random nonzero number that all TaskTrackers of one operating system process share, so that a quarantine covers the
     /// whole process. A TaskTracker that polls over HTTP sends it in the header `x-raftsman-process`. 0 if unknown.
     #[prost(uint64, tag = "16")]
@@ -17713,8 +19858,10 @@ pub struct JobPush {
     pub payload: ::prost::bytes::Bytes,
     /// The job's parameters.
     #[prost(btree_map = "string, string", tag = "10")]
-    pub params:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// The attempt number within the run, starting at 1. Both retries and reclaims increase it.
     #[prost(uint32, tag = "11")]
     pub attempt: u32,
@@ -18134,8 +20281,10 @@ pub struct PollRequest {
     pub leave: bool,
     /// The labels that the TaskTracker offers, as in Hello.
     #[prost(btree_map = "string, string", tag = "11")]
-    pub labels:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// True while the TaskTracker has no room for new executions, for example because it shares its slots with other node
     /// groups. Unlike with `draining`, it keeps its sticky keys and takes part in broadcasts. Executions that were already
     /// dispatched still arrive.
@@ -18451,7 +20600,10 @@ pub struct WriteCheckpointRequest {
     #[prost(bool, tag = "15")]
     pub keep_running: bool,
     /// The operation. Exactly one field must be set. A value has at most 64 KiB, and a wait lasts at most 366 days.
-    #[prost(oneof = "write_checkpoint_request::Operation", tags = "5, 6, 7, 8, 9, 10, 11")]
+    #[prost(
+        oneof = "write_checkpoint_request::Operation",
+        tags = "5, 6, 7, 8, 9, 10, 11"
+    )]
     pub operation: ::core::option::Option<write_checkpoint_request::Operation>,
 }
 /// Nested message and enum types in `WriteCheckpointRequest`.
@@ -18677,10 +20829,10 @@ pub mod task_tracker_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Dispatches jobs to TaskTrackers and receives their results.
     #[derive(Debug, Clone)]
     pub struct TaskTrackerServiceClient<T> {
@@ -18720,13 +20872,14 @@ pub mod task_tracker_service_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             TaskTrackerServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -18773,11 +20926,18 @@ pub mod task_tracker_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.TaskTrackerService/Session");
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/Session",
+            );
             let mut req = request.into_streaming_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Session"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Session"));
             self.inner.streaming(req, path, codec).await
         }
         /// Long-polls for jobs and serves as a heartbeat. This is the alternative to Session for a TaskTracker that cannot use
@@ -18790,10 +20950,17 @@ pub mod task_tracker_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.TaskTrackerService/Poll");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/Poll",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Poll"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Poll"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Sends the polls of several idle TaskTrackers of one process. All of them return as soon as one has something to
@@ -18801,14 +20968,24 @@ pub mod task_tracker_service_client {
         pub async fn poll_many(
             &mut self,
             request: impl tonic::IntoRequest<super::PollManyRequest>,
-        ) -> std::result::Result<tonic::Response<super::PollManyResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::PollManyResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.TaskTrackerService/PollMany");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/PollMany",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "PollMany"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "PollMany"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Reports log lines and progress of running executions. For TaskTrackers that use Poll. The call returns when the
@@ -18820,10 +20997,17 @@ pub mod task_tracker_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.TaskTrackerService/Report");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/Report",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Report"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Report"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Reports the results of executions. For TaskTrackers that use Poll. The call returns after the results are
@@ -18831,14 +21015,24 @@ pub mod task_tracker_service_client {
         pub async fn complete(
             &mut self,
             request: impl tonic::IntoRequest<super::CompleteRequest>,
-        ) -> std::result::Result<tonic::Response<super::CompleteResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::CompleteResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.TaskTrackerService/Complete");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/Complete",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Complete"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Complete"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns executions that the TaskTracker cannot start or had to interrupt. For TaskTrackers that use Poll. The runs
@@ -18850,10 +21044,17 @@ pub mod task_tracker_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.TaskTrackerService/Return");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/Return",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Return"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Return"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Stores items, or the steps with which the run continues, for a running execution. They take effect only if the
@@ -18866,10 +21067,17 @@ pub mod task_tracker_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.TaskTrackerService/Emit");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/Emit",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Emit"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Emit"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the outcomes and results of the predecessors of the step that a running execution belongs to, ordered by step
@@ -18877,14 +21085,24 @@ pub mod task_tracker_service_client {
         pub async fn read_inputs(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadInputsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReadInputsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ReadInputsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.TaskTrackerService/ReadInputs");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/ReadInputs",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "ReadInputs"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "ReadInputs"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Stores a checkpoint, begins a wait, or marks the run as at most once, for a running execution. The call returns after
@@ -18892,15 +21110,26 @@ pub mod task_tracker_service_client {
         pub async fn write_checkpoint(
             &mut self,
             request: impl tonic::IntoRequest<super::WriteCheckpointRequest>,
-        ) -> std::result::Result<tonic::Response<super::WriteCheckpointResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::WriteCheckpointResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path =
-                http::uri::PathAndQuery::from_static("/raftsman.v1.TaskTrackerService/WriteCheckpoint");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/WriteCheckpoint",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "WriteCheckpoint"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.TaskTrackerService", "WriteCheckpoint"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the checkpoints of the run of a running execution, in no particular order. Only the TaskTracker that holds the
@@ -18908,15 +21137,26 @@ pub mod task_tracker_service_client {
         pub async fn read_checkpoints(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadCheckpointsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReadCheckpointsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ReadCheckpointsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path =
-                http::uri::PathAndQuery::from_static("/raftsman.v1.TaskTrackerService/ReadCheckpoints");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/ReadCheckpoints",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "ReadCheckpoints"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.TaskTrackerService", "ReadCheckpoints"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -18930,7 +21170,7 @@ pub mod task_tracker_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with TaskTrackerServiceServer.
@@ -18938,87 +21178,86 @@ pub mod task_tracker_service_server {
         /// Server streaming response type for the Session method.
         type SessionStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SessionResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Opens the session stream of one TaskTracker process. Connect to the leader if possible; other JobTrackers relay the
         /// stream. The TaskTracker first sends Hello, and the cluster responds with Welcome or Refused.
         fn session(
             &self,
             request: tonic::Request<tonic::Streaming<super::SessionRequest>>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::SessionStream>, tonic::Status>>
-        + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::SessionStream>, tonic::Status>> + std::marker::Send;
         /// Long-polls for jobs and serves as a heartbeat. This is the alternative to Session for a TaskTracker that cannot use
         /// streams. The call returns as soon as there is something to deliver, or after at most one second. Poll again
         /// immediately, on any JobTracker, even while executions are running, because polls are the only heartbeats.
         fn poll(
             &self,
             request: tonic::Request<super::PollRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::PollResponse>, tonic::Status>>
-        + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::PollResponse>, tonic::Status>> + std::marker::Send;
         /// Sends the polls of several idle TaskTrackers of one process. All of them return as soon as one has something to
         /// deliver or fails. If the call fails, send each poll with Poll.
         fn poll_many(
             &self,
             request: tonic::Request<super::PollManyRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::PollManyResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::PollManyResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Reports log lines and progress of running executions. For TaskTrackers that use Poll. The call returns when the
         /// lines have been committed or dropped.
         fn report(
             &self,
             request: tonic::Request<super::ReportRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ReportResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ReportResponse>, tonic::Status>> + std::marker::Send;
         /// Reports the results of executions. For TaskTrackers that use Poll. The call returns after the results are
         /// committed. Retry it with the same results until it succeeds.
         fn complete(
             &self,
             request: tonic::Request<super::CompleteRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::CompleteResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::CompleteResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns executions that the TaskTracker cannot start or had to interrupt. For TaskTrackers that use Poll. The runs
         /// become ready again.
         fn r#return(
             &self,
             request: tonic::Request<super::ReturnRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ReturnResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ReturnResponse>, tonic::Status>> + std::marker::Send;
         /// Stores items, or the steps with which the run continues, for a running execution. They take effect only if the
         /// execution then succeeds. The call returns after they are committed, and can be retried with the same request. Every
         /// call must have succeeded before the TaskTracker reports success.
         fn emit(
             &self,
             request: tonic::Request<super::EmitRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::EmitResponse>, tonic::Status>>
-        + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::EmitResponse>, tonic::Status>> + std::marker::Send;
         /// Lists the outcomes and results of the predecessors of the step that a running execution belongs to, ordered by step
         /// and index. Only the TaskTracker that holds the execution may call it.
         fn read_inputs(
             &self,
             request: tonic::Request<super::ReadInputsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ReadInputsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ReadInputsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Stores a checkpoint, begins a wait, or marks the run as at most once, for a running execution. The call returns after
         /// the commit, and can be retried with the same request.
         fn write_checkpoint(
             &self,
             request: tonic::Request<super::WriteCheckpointRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::WriteCheckpointResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::WriteCheckpointResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists the checkpoints of the run of a running execution, in no particular order. Only the TaskTracker that holds the
         /// execution may call it.
         fn read_checkpoints(
             &self,
             request: tonic::Request<super::ReadCheckpointsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ReadCheckpointsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ReadCheckpointsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Dispatches jobs to TaskTrackers and receives their results.
     #[derive(Debug)]
@@ -19042,7 +21281,10 @@ pub mod task_tracker_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -19086,7 +21328,10 @@ pub mod task_tracker_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -19094,17 +21339,26 @@ pub mod task_tracker_service_server {
                 "/raftsman.v1.TaskTrackerService/Session" => {
                     #[allow(non_camel_case_types)]
                     struct SessionSvc<T: TaskTrackerService>(pub Arc<T>);
-                    impl<T: TaskTrackerService> tonic::server::StreamingService<super::SessionRequest> for SessionSvc<T> {
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::StreamingService<super::SessionRequest>
+                    for SessionSvc<T> {
                         type Response = super::SessionResponse;
                         type ResponseStream = T::SessionStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::SessionRequest>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::SessionRequest>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as TaskTrackerService>::session(&inner, request).await };
+                            let fut = async move {
+                                <T as TaskTrackerService>::session(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -19133,12 +21387,22 @@ pub mod task_tracker_service_server {
                 "/raftsman.v1.TaskTrackerService/Poll" => {
                     #[allow(non_camel_case_types)]
                     struct PollSvc<T: TaskTrackerService>(pub Arc<T>);
-                    impl<T: TaskTrackerService> tonic::server::UnaryService<super::PollRequest> for PollSvc<T> {
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::UnaryService<super::PollRequest> for PollSvc<T> {
                         type Response = super::PollResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::PollRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PollRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as TaskTrackerService>::poll(&inner, request).await };
+                            let fut = async move {
+                                <T as TaskTrackerService>::poll(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -19167,13 +21431,23 @@ pub mod task_tracker_service_server {
                 "/raftsman.v1.TaskTrackerService/PollMany" => {
                     #[allow(non_camel_case_types)]
                     struct PollManySvc<T: TaskTrackerService>(pub Arc<T>);
-                    impl<T: TaskTrackerService> tonic::server::UnaryService<super::PollManyRequest> for PollManySvc<T> {
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::UnaryService<super::PollManyRequest>
+                    for PollManySvc<T> {
                         type Response = super::PollManyResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::PollManyRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PollManyRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as TaskTrackerService>::poll_many(&inner, request).await };
+                            let fut = async move {
+                                <T as TaskTrackerService>::poll_many(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -19202,12 +21476,23 @@ pub mod task_tracker_service_server {
                 "/raftsman.v1.TaskTrackerService/Report" => {
                     #[allow(non_camel_case_types)]
                     struct ReportSvc<T: TaskTrackerService>(pub Arc<T>);
-                    impl<T: TaskTrackerService> tonic::server::UnaryService<super::ReportRequest> for ReportSvc<T> {
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::UnaryService<super::ReportRequest>
+                    for ReportSvc<T> {
                         type Response = super::ReportResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ReportRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReportRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as TaskTrackerService>::report(&inner, request).await };
+                            let fut = async move {
+                                <T as TaskTrackerService>::report(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -19236,13 +21521,23 @@ pub mod task_tracker_service_server {
                 "/raftsman.v1.TaskTrackerService/Complete" => {
                     #[allow(non_camel_case_types)]
                     struct CompleteSvc<T: TaskTrackerService>(pub Arc<T>);
-                    impl<T: TaskTrackerService> tonic::server::UnaryService<super::CompleteRequest> for CompleteSvc<T> {
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::UnaryService<super::CompleteRequest>
+                    for CompleteSvc<T> {
                         type Response = super::CompleteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::CompleteRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CompleteRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as TaskTrackerService>::complete(&inner, request).await };
+                            let fut = async move {
+                                <T as TaskTrackerService>::complete(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -19271,13 +21566,23 @@ pub mod task_tracker_service_server {
                 "/raftsman.v1.TaskTrackerService/Return" => {
                     #[allow(non_camel_case_types)]
                     struct ReturnSvc<T: TaskTrackerService>(pub Arc<T>);
-                    impl<T: TaskTrackerService> tonic::server::UnaryService<super::ReturnRequest> for ReturnSvc<T> {
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::UnaryService<super::ReturnRequest>
+                    for ReturnSvc<T> {
                         type Response = super::ReturnResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ReturnRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReturnRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as TaskTrackerService>::r#return(&inner, request).await };
+                            let fut = async move {
+                                <T as TaskTrackerService>::r#return(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -19306,12 +21611,22 @@ pub mod task_tracker_service_server {
                 "/raftsman.v1.TaskTrackerService/Emit" => {
                     #[allow(non_camel_case_types)]
                     struct EmitSvc<T: TaskTrackerService>(pub Arc<T>);
-                    impl<T: TaskTrackerService> tonic::server::UnaryService<super::EmitRequest> for EmitSvc<T> {
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::UnaryService<super::EmitRequest> for EmitSvc<T> {
                         type Response = super::EmitResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::EmitRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EmitRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as TaskTrackerService>::emit(&inner, request).await };
+                            let fut = async move {
+                                <T as TaskTrackerService>::emit(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -19340,16 +21655,24 @@ pub mod task_tracker_service_server {
                 "/raftsman.v1.TaskTrackerService/ReadInputs" => {
                     #[allow(non_camel_case_types)]
                     struct ReadInputsSvc<T: TaskTrackerService>(pub Arc<T>);
-                    impl<T: TaskTrackerService> tonic::server::UnaryService<super::ReadInputsRequest> for ReadInputsSvc<T> {
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::UnaryService<super::ReadInputsRequest>
+                    for ReadInputsSvc<T> {
                         type Response = super::ReadInputsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ReadInputsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as TaskTrackerService>::read_inputs(&inner, request).await };
+                            let fut = async move {
+                                <T as TaskTrackerService>::read_inputs(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -19378,18 +21701,23 @@ pub mod task_tracker_service_server {
                 "/raftsman.v1.TaskTrackerService/WriteCheckpoint" => {
                     #[allow(non_camel_case_types)]
                     struct WriteCheckpointSvc<T: TaskTrackerService>(pub Arc<T>);
-                    impl<T: TaskTrackerService> tonic::server::UnaryService<super::WriteCheckpointRequest>
-                        for WriteCheckpointSvc<T>
-                    {
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::UnaryService<super::WriteCheckpointRequest>
+                    for WriteCheckpointSvc<T> {
                         type Response = super::WriteCheckpointResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::WriteCheckpointRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as TaskTrackerService>::write_checkpoint(&inner, request).await
+                                <T as TaskTrackerService>::write_checkpoint(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -19419,18 +21747,23 @@ pub mod task_tracker_service_server {
                 "/raftsman.v1.TaskTrackerService/ReadCheckpoints" => {
                     #[allow(non_camel_case_types)]
                     struct ReadCheckpointsSvc<T: TaskTrackerService>(pub Arc<T>);
-                    impl<T: TaskTrackerService> tonic::server::UnaryService<super::ReadCheckpointsRequest>
-                        for ReadCheckpointsSvc<T>
-                    {
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::UnaryService<super::ReadCheckpointsRequest>
+                    for ReadCheckpointsSvc<T> {
                         type Response = super::ReadCheckpointsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ReadCheckpointsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as TaskTrackerService>::read_checkpoints(&inner, request).await
+                                <T as TaskTrackerService>::read_checkpoints(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -19457,13 +21790,25 @@ pub mod task_tracker_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -19731,8 +22076,10 @@ pub struct Approval {
     pub planned_time: ::core::option::Option<::prost_types::Timestamp>,
     /// The child's params, including those of the trigger. Secret params are left out.
     #[prost(btree_map = "string, string", tag = "3")]
-    pub params:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// The first 4 KiB of the child's payload.
     #[prost(bytes = "bytes", tag = "4")]
     pub payload: ::prost::bytes::Bytes,
@@ -20109,10 +22456,10 @@ pub mod workflow_service_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Reads the steps and checkpoints of runs, explains and signals runs, and starts backfills. Workflows are submitted,
     /// cancelled and retried through JobService. Every JobTracker accepts every call.
     #[derive(Debug, Clone)]
@@ -20153,13 +22500,14 @@ pub mod workflow_service_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             WorkflowServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -20199,42 +22547,72 @@ pub mod workflow_service_client {
         pub async fn get_steps(
             &mut self,
             request: impl tonic::IntoRequest<super::GetStepsRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetStepsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::GetStepsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.WorkflowService/GetSteps");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/GetSteps",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.WorkflowService", "GetSteps"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "GetSteps"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the children of a step in index order. They remain listed after their jobs have expired.
         pub async fn list_children(
             &mut self,
             request: impl tonic::IntoRequest<super::ListChildrenRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListChildrenResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListChildrenResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.WorkflowService/ListChildren");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/ListChildren",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.WorkflowService", "ListChildren"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "ListChildren"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Returns what an approver decides about: the run, its input, the results so far and the steps that follow.
         pub async fn get_approval(
             &mut self,
             request: impl tonic::IntoRequest<super::GetApprovalRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetApprovalResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::GetApprovalResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.WorkflowService/GetApproval");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/GetApproval",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.WorkflowService", "GetApproval"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "GetApproval"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Rejects a child that waits for an approval, so that its step fails. Unlike Cancel, it never stops approved work: it
@@ -20246,24 +22624,41 @@ pub mod workflow_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.WorkflowService/Reject");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/Reject",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Reject"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Reject"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Explains why a run or step is waiting, was skipped, started late or failed, and what would release it.
         pub async fn explain(
             &mut self,
             request: impl tonic::IntoRequest<super::ExplainRequest>,
-        ) -> std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ExplainResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.WorkflowService/Explain");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/Explain",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Explain"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Explain"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Submits a workflow that runs a copy of a periodic job once for each of its scheduled times in a range, at most
@@ -20271,14 +22666,24 @@ pub mod workflow_service_client {
         pub async fn backfill(
             &mut self,
             request: impl tonic::IntoRequest<super::BackfillRequest>,
-        ) -> std::result::Result<tonic::Response<super::BackfillResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::BackfillResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.WorkflowService/Backfill");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/Backfill",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Backfill"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Backfill"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Sends a signal to an active run, which keeps it until the run or one of its descendants receives it.
@@ -20289,24 +22694,43 @@ pub mod workflow_service_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.WorkflowService/Signal");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/Signal",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Signal"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Signal"));
             crate::unary::ask(&mut self.inner, req, path).await
         }
         /// Lists the checkpoints and unread signals of a run, oldest first.
         pub async fn list_checkpoints(
             &mut self,
             request: impl tonic::IntoRequest<super::ListCheckpointsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListCheckpointsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListCheckpointsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
-            let path = http::uri::PathAndQuery::from_static("/raftsman.v1.WorkflowService/ListCheckpoints");
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/ListCheckpoints",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("raftsman.v1.WorkflowService", "ListCheckpoints"));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.WorkflowService", "ListCheckpoints"),
+                );
             crate::unary::ask(&mut self.inner, req, path).await
         }
     }
@@ -20320,7 +22744,7 @@ pub mod workflow_service_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with WorkflowServiceServer.
@@ -20330,60 +22754,59 @@ pub mod workflow_service_server {
         fn get_steps(
             &self,
             request: tonic::Request<super::GetStepsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetStepsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetStepsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Lists the children of a step in index order. They remain listed after their jobs have expired.
         fn list_children(
             &self,
             request: tonic::Request<super::ListChildrenRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListChildrenResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListChildrenResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Returns what an approver decides about: the run, its input, the results so far and the steps that follow.
         fn get_approval(
             &self,
             request: tonic::Request<super::GetApprovalRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::GetApprovalResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::GetApprovalResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Rejects a child that waits for an approval, so that its step fails. Unlike Cancel, it never stops approved work: it
         /// fails with WORKFLOW_REJECTED unless the child is still waiting.
         fn reject(
             &self,
             request: tonic::Request<super::RejectRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::RejectResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::RejectResponse>, tonic::Status>> + std::marker::Send;
         /// Explains why a run or step is waiting, was skipped, started late or failed, and what would release it.
         fn explain(
             &self,
             request: tonic::Request<super::ExplainRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status>> + std::marker::Send;
         /// Submits a workflow that runs a copy of a periodic job once for each of its scheduled times in a range, at most
         /// 100,000. The periodic job itself is not affected.
         fn backfill(
             &self,
             request: tonic::Request<super::BackfillRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::BackfillResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::BackfillResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Sends a signal to an active run, which keeps it until the run or one of its descendants receives it.
         fn signal(
             &self,
             request: tonic::Request<super::SignalRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::SignalResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::SignalResponse>, tonic::Status>> + std::marker::Send;
         /// Lists the checkpoints and unread signals of a run, oldest first.
         fn list_checkpoints(
             &self,
             request: tonic::Request<super::ListCheckpointsRequest>,
-        ) -> impl Future<
-            Output = std::result::Result<tonic::Response<super::ListCheckpointsResponse>, tonic::Status>,
-        > + std::marker::Send;
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListCheckpointsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     /// Reads the steps and checkpoints of runs, explains and signals runs, and starts backfills. Workflows are submitted,
     /// cancelled and retried through JobService. Every JobTracker accepts every call.
@@ -20408,7 +22831,10 @@ pub mod workflow_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -20452,7 +22878,10 @@ pub mod workflow_service_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -20460,12 +22889,23 @@ pub mod workflow_service_server {
                 "/raftsman.v1.WorkflowService/GetSteps" => {
                     #[allow(non_camel_case_types)]
                     struct GetStepsSvc<T: WorkflowService>(pub Arc<T>);
-                    impl<T: WorkflowService> tonic::server::UnaryService<super::GetStepsRequest> for GetStepsSvc<T> {
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::GetStepsRequest>
+                    for GetStepsSvc<T> {
                         type Response = super::GetStepsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::GetStepsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetStepsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as WorkflowService>::get_steps(&inner, request).await };
+                            let fut = async move {
+                                <T as WorkflowService>::get_steps(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -20494,16 +22934,23 @@ pub mod workflow_service_server {
                 "/raftsman.v1.WorkflowService/ListChildren" => {
                     #[allow(non_camel_case_types)]
                     struct ListChildrenSvc<T: WorkflowService>(pub Arc<T>);
-                    impl<T: WorkflowService> tonic::server::UnaryService<super::ListChildrenRequest> for ListChildrenSvc<T> {
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::ListChildrenRequest>
+                    for ListChildrenSvc<T> {
                         type Response = super::ListChildrenResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListChildrenRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as WorkflowService>::list_children(&inner, request).await };
+                            let fut = async move {
+                                <T as WorkflowService>::list_children(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -20532,16 +22979,23 @@ pub mod workflow_service_server {
                 "/raftsman.v1.WorkflowService/GetApproval" => {
                     #[allow(non_camel_case_types)]
                     struct GetApprovalSvc<T: WorkflowService>(pub Arc<T>);
-                    impl<T: WorkflowService> tonic::server::UnaryService<super::GetApprovalRequest> for GetApprovalSvc<T> {
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::GetApprovalRequest>
+                    for GetApprovalSvc<T> {
                         type Response = super::GetApprovalResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetApprovalRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as WorkflowService>::get_approval(&inner, request).await };
+                            let fut = async move {
+                                <T as WorkflowService>::get_approval(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -20570,12 +23024,23 @@ pub mod workflow_service_server {
                 "/raftsman.v1.WorkflowService/Reject" => {
                     #[allow(non_camel_case_types)]
                     struct RejectSvc<T: WorkflowService>(pub Arc<T>);
-                    impl<T: WorkflowService> tonic::server::UnaryService<super::RejectRequest> for RejectSvc<T> {
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::RejectRequest>
+                    for RejectSvc<T> {
                         type Response = super::RejectResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::RejectRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RejectRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as WorkflowService>::reject(&inner, request).await };
+                            let fut = async move {
+                                <T as WorkflowService>::reject(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -20604,12 +23069,23 @@ pub mod workflow_service_server {
                 "/raftsman.v1.WorkflowService/Explain" => {
                     #[allow(non_camel_case_types)]
                     struct ExplainSvc<T: WorkflowService>(pub Arc<T>);
-                    impl<T: WorkflowService> tonic::server::UnaryService<super::ExplainRequest> for ExplainSvc<T> {
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::ExplainRequest>
+                    for ExplainSvc<T> {
                         type Response = super::ExplainResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ExplainRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExplainRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as WorkflowService>::explain(&inner, request).await };
+                            let fut = async move {
+                                <T as WorkflowService>::explain(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -20638,12 +23114,23 @@ pub mod workflow_service_server {
                 "/raftsman.v1.WorkflowService/Backfill" => {
                     #[allow(non_camel_case_types)]
                     struct BackfillSvc<T: WorkflowService>(pub Arc<T>);
-                    impl<T: WorkflowService> tonic::server::UnaryService<super::BackfillRequest> for BackfillSvc<T> {
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::BackfillRequest>
+                    for BackfillSvc<T> {
                         type Response = super::BackfillResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::BackfillRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackfillRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as WorkflowService>::backfill(&inner, request).await };
+                            let fut = async move {
+                                <T as WorkflowService>::backfill(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -20672,12 +23159,23 @@ pub mod workflow_service_server {
                 "/raftsman.v1.WorkflowService/Signal" => {
                     #[allow(non_camel_case_types)]
                     struct SignalSvc<T: WorkflowService>(pub Arc<T>);
-                    impl<T: WorkflowService> tonic::server::UnaryService<super::SignalRequest> for SignalSvc<T> {
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::SignalRequest>
+                    for SignalSvc<T> {
                         type Response = super::SignalResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::SignalRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SignalRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as WorkflowService>::signal(&inner, request).await };
+                            let fut = async move {
+                                <T as WorkflowService>::signal(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -20706,18 +23204,23 @@ pub mod workflow_service_server {
                 "/raftsman.v1.WorkflowService/ListCheckpoints" => {
                     #[allow(non_camel_case_types)]
                     struct ListCheckpointsSvc<T: WorkflowService>(pub Arc<T>);
-                    impl<T: WorkflowService> tonic::server::UnaryService<super::ListCheckpointsRequest>
-                        for ListCheckpointsSvc<T>
-                    {
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::ListCheckpointsRequest>
+                    for ListCheckpointsSvc<T> {
                         type Response = super::ListCheckpointsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListCheckpointsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as WorkflowService>::list_checkpoints(&inner, request).await
+                                <T as WorkflowService>::list_checkpoints(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -20744,13 +23247,25 @@ pub mod workflow_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }

@@ -189,6 +189,7 @@ impl PeerService for PeerPort {
             tokio::spawn(async move { address_change::handle_announcement(&node, member, is_direct).await });
         }
         let metrics = self.shared().core.metrics();
+        let predecessors = self.shared().lineage.predecessors.lock().clone();
         Ok(Response::new(pb::HandshakeResponse {
             wall_ms: self.wall_ms(),
             cluster_id: identity.cluster().unwrap_or_default(),
@@ -199,7 +200,8 @@ impl PeerService for PeerPort {
                 || self.node.awaits_repair().is_some(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             feature_level_max: level::NEWEST,
-            predecessors: self.shared().lineage.predecessors.lock().clone(),
+            predecessors: predecessors.cluster_ids,
+            former_members: predecessors.former_members.into_iter().collect(),
             leads: self.node.serves_as_leader(),
         }))
     }

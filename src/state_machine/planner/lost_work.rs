@@ -4,7 +4,6 @@ use raftsman_domain::{Action, Identity, RunId, WarningCode};
 
 use super::Plan;
 use crate::ReadRows;
-use crate::schema::level::Rule;
 use crate::schema::row::HistoryRow;
 use crate::schema::workflow::{ChildRow, WorkflowId};
 use crate::tables::base_store::BaseError;
@@ -33,14 +32,8 @@ impl LostWork {
             self.has_succeeded = true;
             return Ok(());
         }
-        // At an earlier level, the row of a TaskTracker still lists the executions that have ended.
-        if Rule::AtMostOnceOutlastsSilence.applies_at(change.feature_level())
-            && let (Some(attempt), Some(job)) = (row.attempts.last(), rows.job(run.job)?)
-            && let Some(tracker) = rows.tracker(&job.spec.node_group, &attempt.tracker)?
-            && tracker.is_online()
-            && tracker.extension.lost_executions.contains(&(attempt.execution, run))
-        {
-            self.executing = Some((run, attempt.tracker.clone()));
+        if let Some(tracker) = rows.still_executing_on(run, row)? {
+            self.executing = Some((run, tracker));
         }
         Ok(())
     }

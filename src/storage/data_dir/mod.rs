@@ -35,7 +35,7 @@ use super::files;
 use super::node_file::{COPY, NAME as NODE, NodeFile};
 use super::types::NodeId;
 
-pub use super::node_file::{Repair, Successor};
+pub use super::node_file::{Predecessors, Repair, Successor};
 pub use monitor::DiskMonitor;
 
 /// Node ids stay below this bound, so that JSON parsers that read numbers as floats do not lose precision.
@@ -167,22 +167,26 @@ impl DataDir {
     ///
     /// # Errors
     /// If node.json cannot be written.
-    pub fn replace_cluster_id(&mut self, cluster_id: &str) -> Result<(), DataDirError> {
+    pub fn replace_cluster_id(
+        &mut self,
+        cluster_id: &str,
+        former_members: Vec<String>,
+    ) -> Result<(), DataDirError> {
         let mut node = self.node.lock();
         let old = node.cluster_id.replace(cluster_id.to_owned());
-        node.predecessors.extend(old);
+        node.predecessors.cluster_ids.extend(old);
+        node.predecessors.former_members.extend(former_members);
         node.successor = None;
         node.write(&self.path)
     }
 
-    /// The ids of the clusters from which this one was recovered, oldest first.
-    pub fn predecessors(&self) -> Vec<String> {
+    pub fn predecessors(&self) -> Predecessors {
         self.node.lock().predecessors.clone()
     }
 
     /// # Errors
     /// If node.json cannot be written.
-    pub fn set_predecessors(&mut self, predecessors: Vec<String>) -> Result<(), DataDirError> {
+    pub fn set_predecessors(&mut self, predecessors: Predecessors) -> Result<(), DataDirError> {
         let mut node = self.node.lock();
         node.predecessors = predecessors;
         node.write(&self.path)
@@ -497,7 +501,7 @@ fn new_node(path: &Path) -> Result<NodeFile, DataDirError> {
         node_id,
         cluster_id: None,
         repair: None,
-        predecessors: Vec::new(),
+        predecessors: Predecessors::default(),
         successor: None,
     })
 }

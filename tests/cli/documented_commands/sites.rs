@@ -1,9 +1,11 @@
 //! Runs the commands of the page on sites, with the voters n0 to n2 in the first site and the learner n3 in the second.
 
+use raftsman_test_kit::process::Signal;
 use raftsman_test_kit::wait;
 
 use super::pages::{SITES_PAGE, section_commands};
 use crate::incidents::fixture::Cluster;
+use crate::support::http;
 
 const LEARNER: usize = 3;
 
@@ -41,9 +43,17 @@ fn two_sites() -> Cluster {
 
 fn lose_first_site(cluster: &mut Cluster) {
     (0..=LEARNER).for_each(|number| cluster.kill(number));
-    let plan = follow(cluster, "When the first site is lost", LEARNER);
-    let printed = plan.split("to recover, run: raftsman ").nth(1).and_then(|rest| rest.lines().next());
-    cluster.check(printed.expect("the plan has a command"), 0, "start n3 now");
+    confirm(cluster, &follow(cluster, "When the first site is lost", LEARNER));
+}
+
+/// Runs the command that another one has printed.
+fn confirm(cluster: &Cluster, output: &str) {
+    let printed = output.split(", run: raftsman ").nth(1).and_then(|rest| rest.lines().next());
+    cluster.check(printed.expect("the output has a command"), 0, "start ");
+}
+
+fn has_alarm(cluster: &Cluster, addresses: &str) -> bool {
+    cluster.run(&format!("alarm list --addr {addresses}")).1.contains("split_brain")
 }
 
 #[test]
@@ -68,7 +78,9 @@ fn lost_site_does_not_serve_until_it_is_emptied_or_reinstated() {
     assert!(cluster.fail_to_start(0).contains("does not serve"), "the node remembers the recovery");
 
     for number in [0, 1] {
-        follow(&cluster, "When the lost site returns", number);
+        let output = follow(&cluster, "Drills", number);
+        assert!(cluster.fail_to_start(number).contains("does not serve"), "nothing is changed without --yes");
+        confirm(&cluster, &output);
     }
     cluster.start(LEARNER);
     cluster.start(0);
@@ -90,20 +102,34 @@ fn node_that_joined_the_recovered_cluster_stops_a_lost_one_too() {
 }
 
 #[test]
-fn cluster_with_a_leader_continues_and_raises_an_alarm() {
+fn recovered_node_does_not_serve_beside_the_leader_of_the_old_cluster() {
     let mut cluster = two_sites();
     lose_first_site(&mut cluster);
+    (0..LEARNER).for_each(|number| cluster.start(number));
+    cluster.eventually("job submit pay");
+    assert!(cluster.fail_to_start(LEARNER).contains("because it was recovered"));
+    (0..LEARNER).for_each(|number| cluster.kill(number));
+    cluster.start(LEARNER);
+    cluster.eventually("job get --task-id invoice");
+}
+
+#[test]
+fn two_clusters_with_leaders_continue_and_raise_an_alarm() {
+    let mut cluster = two_sites();
+    lose_first_site(&mut cluster);
+    cluster.start(LEARNER);
     // The first site boots while the second one cannot be reached.
+    cluster.nodes[LEARNER].process.as_mut().expect("it runs").signal(Signal::STOP);
     (0..LEARNER).for_each(|number| cluster.start(number));
     let first_site =
         Vec::from_iter(cluster.nodes[..LEARNER].iter().map(|node| node.client.as_str())).join(",");
     cluster.eventually(&format!("job submit pay --addr {first_site}"));
-    cluster.start(LEARNER);
-    wait::until("the alarm", || {
-        cluster.run(&format!("alarm list --addr {first_site}")).1.contains("split_brain")
+    cluster.nodes[LEARNER].process.as_mut().expect("it runs").signal(Signal::CONT);
+    wait::until("both alarms", || {
+        has_alarm(&cluster, &first_site) && has_alarm(&cluster, &cluster.nodes[LEARNER].client)
     });
 
-    let follower = (0..LEARNER).find(|number| !crate::support::http::leads(&cluster.nodes[*number].client));
+    let follower = (0..LEARNER).find(|number| !http::leads(&cluster.nodes[*number].client));
     let follower = follower.expect("there are two followers");
     cluster.kill(follower);
     cluster.start(follower);

@@ -4,6 +4,8 @@ use axum::http::StatusCode;
 use raftsman::domain::Kind;
 use raftsman::protocol::Reason;
 use raftsman::protocol::json::{PROTOCOL, enum_name};
+use raftsman_state_machine::Command;
+use raftsman_state_machine::schema::command::{OfflineReason, TrackerOffline};
 use raftsman_test_kit::wait;
 use serde_json::{Value, json};
 
@@ -672,5 +674,24 @@ async fn result_hides_only_the_token_of_its_tasktracker() {
     user.ok("Complete", tasktracker("trade", "printer", json!({ "results": [result] }))).await;
     let stored = admin.ok("Wait", json!({ "job_id": job })).await.to_string();
     assert!(stored.contains(&admin.token) && !stored.contains(&user.token), "{stored}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn identity_with_a_run_out_of_contact_cannot_be_taken() {
+    let ScopeFixture { cluster, admin, user, .. } = ScopeFixture::by_kind(1).await;
+    admin
+        .submit(json!({ "task_id": "pay", "node_group": "trade", "kind": "pay", "at_most_once": true }))
+        .await;
+    let poll = tasktracker("trade", "payer", json!({ "kinds": ["pay"], "continues_at_most_once": true }));
+    let response = admin.ok("Poll", poll).await;
+    let session = text(&response["session_id"]).parse().expect("a session id");
+    let offline = Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent });
+    cluster.nodes[0]
+        .command(offline.admission_queue(), offline, wait::TIMEOUT)
+        .await
+        .expect("the node is the leader");
+    let takeover = user.call("Poll", tasktracker("trade", "payer", json!({ "kinds": ["own"] }))).await;
+    assert_eq!(takeover.err().map(|error| error.reason), DENIED);
     cluster.stop().await;
 }

@@ -54,6 +54,12 @@ impl Explainer<'_> {
 
     /// Adds the result of a lost execution, if it has arrived after all.
     pub(super) fn describe_unknown_outcome(&self, run: RunId, row: &HistoryRow) -> Result<String, BaseError> {
+        if let Some(tracker) = self.rows.still_executing_on(run, row)? {
+            return Ok(format!(
+                "{}; TaskTracker {tracker} has returned, and is still executing it",
+                row.error
+            ));
+        }
         Ok(match self.rows.late_result(run, row)? {
             Some(action) => format!("{}; its TaskTracker later reported {action}", row.error),
             None if row.error.is_empty() => "the outcome of an at-most-once step is unknown".to_owned(),

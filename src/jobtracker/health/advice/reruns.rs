@@ -54,7 +54,7 @@ impl Health<'_> {
         }
         match row.final_state {
             _ if self.rows.is_skipped_by_restore(run.job, row)? => Ok(check_outcome(run, Vec::new())),
-            _ if row.extension.outcome_unknown => Ok(guarded(check_outcome(run, self.skippable_steps(run)?))),
+            _ if row.extension.outcome_unknown => self.unknown_outcome_advice(run),
             FinalState::Skipped { last, count: 2.., .. } if !job.spec.extension.fixed_delay => {
                 self.backfill_advice((run.job, &job), (row.planned(), last))
             }
@@ -210,14 +210,31 @@ impl Health<'_> {
         })
     }
 
+    fn unknown_outcome_advice(&self, run: RunId) -> Result<Advice, BaseError> {
+        let retry = self.plan_retry(run, StepChoices::default())?;
+        let warns_of = |code| retry.iter().flat_map(|plan| &plan.warnings).any(|it| it.code == code);
+        if warns_of(WarningCode::StillExecuting) {
+            return Ok(Advice::new(
+                "a worker is still executing the work, so wait for its result; see",
+                Action::Logs(run),
+            ));
+        }
+        let has_succeeded = warns_of(WarningCode::RepeatsSuccess);
+        let steps = self.skippable_steps(run, retry)?;
+        if has_succeeded && !steps.is_empty() {
+            let introduction = "the lost step has succeeded since, so continue without it with";
+            return Ok(guarded(Advice::new(introduction, Action::CheckOutcome { run, steps })));
+        }
+        Ok(guarded(check_outcome(run, steps)))
+    }
+
     /// Returns the steps with an unknown outcome, provided that a retry which skips them is safe.
-    fn skippable_steps(&self, run: RunId) -> Result<Vec<String>, BaseError> {
+    fn skippable_steps(&self, run: RunId, retry: Option<Plan>) -> Result<Vec<String>, BaseError> {
         let has_no_other_risk = |plan: &Plan| {
             // A step whose lost execution has succeeded since is a repeat.
             let codes = [WarningCode::RepeatsUnknownOutcome, WarningCode::RepeatsSuccess];
             plan.warnings.len() == 1 && codes.contains(&plan.warnings[0].code)
         };
-        let retry = self.plan_retry(run, StepChoices::default())?;
         let mut in_doubt = retry.filter(has_no_other_risk).unwrap_or_default().items;
         in_doubt.retain(|(effect, _)| matches!(effect, PlanEffect::MayRepeat | PlanEffect::Repeat));
         // A retry can only skip a whole top-level step, which would drop the other work in it.

@@ -186,8 +186,12 @@ fn retry_is_refused_while_the_execution_is_reported() {
     term.receive(stream, FromTracker::Heartbeat { sequence: 1, running: [execution].into() });
     term.commit();
     assert_eq!(retry_warnings(&term, run), [WarningCode::StillExecuting, WarningCode::RepeatsUnknownOutcome]);
+    let row = term.machine.read().tables().history_row(run).unwrap().unwrap();
+    let executor = |term: &Term| term.machine.read().tables().still_executing_on(run, &row).unwrap();
+    assert_eq!(executor(&term), Some("w1".parse().unwrap()));
     term.receive(stream, FromTracker::Heartbeat { sequence: 2, running: [].into() });
     term.commit();
+    assert_eq!(executor(&term), None);
     assert_eq!(retry_warnings(&term, run), [WarningCode::RepeatsUnknownOutcome]);
 }
 

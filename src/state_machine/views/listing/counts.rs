@@ -47,6 +47,8 @@ pub struct TrackerView {
     pub identity: Identity,
     pub row: Arc<TrackerRow>,
     pub executing: usize,
+    /// The at-most-once executions that it still runs after their runs have ended.
+    pub continuing: usize,
 }
 
 impl Tables {
@@ -125,7 +127,8 @@ impl Rows<'_> {
         for row in self.scan(Bound::Included(from), to) {
             if let (Key::Tracker(node_group, identity), Row::Tracker(row)) = row? {
                 let executing = load.executing.get(&row.session).copied().unwrap_or_default();
-                trackers.push(TrackerView { node_group, identity, row, executing });
+                let continuing = self.continuing_runs(&row)?.len();
+                trackers.push(TrackerView { node_group, identity, row, executing, continuing });
             }
         }
         Ok(trackers)
