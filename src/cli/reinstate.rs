@@ -30,9 +30,9 @@ impl Reinstate {
         let (cluster_id, name) = (node.successor.cluster_id.clone(), node.successor.node.clone());
         match self.yes {
             None => print_stderr(format_args!(
-                "this node has stopped because of cluster {cluster_id} on {name}. If that cluster has run jobs, do not reinstate \
-                 this one: at-most-once jobs would run again, and fencing tokens would decrease. Run `raftsman cluster recover` here \
-                 instead.\nnothing was changed; to reinstate, run: raftsman cluster reinstate --data-dir {} --yes {cluster_id}",
+                "this node has stopped because of cluster {cluster_id} on {name}. If that cluster has run jobs, empty this \
+                 node and add it there. Reinstating it would lose those jobs' results, run at-most-once jobs again, and lower the \
+                 fencing tokens.\nnothing was changed; to reinstate, run: raftsman cluster reinstate --data-dir {} --yes {cluster_id}",
                 shell_word(&data_dir)
             )),
             Some(typed) if typed != cluster_id => {

@@ -39,8 +39,8 @@ pub enum IdentityError {
     )]
     WrongNode { is: NodeId, meant: NodeId },
     #[error(
-        "this node belongs to cluster {is}, not to {theirs}; to move it, give it an empty data \
-         directory"
+        "this node belongs to cluster {is}, not to {theirs}; if it was recovered, see `raftsman help sites`; otherwise, to \
+         move it, give it an empty data directory"
     )]
     WrongCluster { is: String, theirs: String },
     #[error("invalid cluster id {0:?}: expected 1 to {CLUSTER_CHARS_MAX} letters, digits or hyphens")]

@@ -8,7 +8,6 @@
 //! checks the final state. With `--liveness`, `liveness` also requires progress before the faults heal.
 
 mod applied_log;
-mod balancer;
 mod batch;
 mod clients;
 mod command_line;

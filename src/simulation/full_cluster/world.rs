@@ -23,13 +23,13 @@ use super::super::rng::Rng;
 use super::super::tracker::{Ms, Tracker};
 use super::super::workload::{Environment as _, Workload};
 use super::applied_log::AppliedLog;
-use super::balancer::{Answers, Report};
 use super::clients::Clients;
 use super::host::{Host, HostConfig};
 use super::net::{Net, address_of};
 use super::options::Options;
 use super::trace::Trace;
 use super::trackers::SessionStream;
+use super::trackers::balancer::{Answers, Report};
 
 const TRACKER_WAKE_INTERVAL: Ms = 100;
 /// The maximum error of a correct clock.

@@ -20,7 +20,6 @@ mod job_alarms;
 mod job_sets;
 mod kept_runs;
 mod listing;
-mod lost_executions;
 mod manual_runs;
 mod model;
 mod operations_by_state;

@@ -4,7 +4,6 @@
 
 pub mod backfills;
 pub(crate) mod checkpoints;
-mod continuing_executions;
 pub mod failure_selection;
 pub(crate) mod feedback;
 pub(crate) mod gate_users;

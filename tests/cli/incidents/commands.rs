@@ -29,7 +29,7 @@ type Case = (&'static str, i32, &'static str);
 
 /// Commands, with their subcommands, that use no running cluster.
 const LOCAL: &str = "dev, jobtracker, cron, tls, config, help, version, completions, cluster recover, \
-                     snapshot inspect, snapshot restore, checkpoint";
+                     cluster reinstate, snapshot inspect, snapshot restore, checkpoint";
 /// Commands that manage or run jobs. They share the client that `job submit` and `job list` exercise here.
 const WORKLOAD: &str =
     "job, apply, diff, import, calendar, gate, feedback, fail-store, outbox, tasktracker run";

@@ -1,5 +1,7 @@
 //! Failure handlers: which ends of a run create one, what it gets, who may take it, and what cancels it.
 
+mod lost_executions;
+
 use std::sync::Arc;
 
 use raftsman_domain::{
@@ -8,8 +10,8 @@ use raftsman_domain::{
     Workflow,
 };
 
+use self::lost_executions::reclaim;
 use super::helpers::{cancel, group, operation, plain_job, terminate, update};
-use super::lost_executions::reclaim;
 use crate::fixture::Fixture;
 use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{RequestKey, Submit, TrackerOnline, Trigger};
@@ -36,7 +38,7 @@ fn changed(edit: impl FnOnce(&mut JobSpec)) -> JobSpec {
 }
 
 fn out_of_contact() -> (Fixture, crate::schema::reply::Push) {
-    super::lost_executions::out_of_contact(job())
+    lost_executions::out_of_contact(job())
 }
 
 fn with_retry(spec: &mut JobSpec) {

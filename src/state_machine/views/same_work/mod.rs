@@ -2,6 +2,7 @@
 //!
 //! Plans and advice both ask here, so they agree. `apply` does not, so the rules can improve without a feature level.
 
+mod continuing_executions;
 mod moved_schedule;
 mod substitutes;
 

@@ -13,9 +13,9 @@ use raftsman_state_machine::schema::command::{Complete, Completion};
 use raftsman_state_machine::schema::reply::CompleteReply;
 use raftsman_state_machine::{Command, Reply};
 
-use super::super::history::CheckFailure;
-use super::super::tracker::{Ms, ToTracker};
-use super::world::{SimEvent, World};
+use crate::full_cluster::world::{SimEvent, World};
+use crate::history::CheckFailure;
+use crate::tracker::{Ms, ToTracker};
 
 /// The time after which a TaskTracker sends an unanswered result again.
 const RESEND_AFTER: Ms = 600;
@@ -24,27 +24,31 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// One process of a TaskTracker, and a result of it.
 #[derive(Clone, Debug)]
-pub(super) struct Report {
-    pub(super) tracker: usize,
+pub(in crate::full_cluster) struct Report {
+    tracker: usize,
     start: u64,
     result: Completion,
 }
 
 /// The answers that the nodes have produced since the last tick.
-pub(super) type Answers = Arc<Mutex<Vec<(Report, CompleteReply)>>>;
+pub(in crate::full_cluster) type Answers = Arc<Mutex<Vec<(Report, CompleteReply)>>>;
 
 impl World {
-    pub(super) fn is_behind_balancer(&self, tracker: usize) -> bool {
+    pub(in crate::full_cluster) fn is_behind_balancer(&self, tracker: usize) -> bool {
         tracker < self.options.balanced_trackers
     }
 
-    pub(super) fn send_through_balancer(&mut self, tracker: usize, results: Vec<Completion>) {
+    pub(in crate::full_cluster) fn send_through_balancer(
+        &mut self,
+        tracker: usize,
+        results: Vec<Completion>,
+    ) {
         for result in results {
             self.resend_report(Report { tracker, start: self.trackers[tracker].start, result });
         }
     }
 
-    pub(super) fn resend_report(&mut self, report: Report) {
+    pub(in crate::full_cluster) fn resend_report(&mut self, report: Report) {
         let process = &self.trackers[report.tracker];
         if !process.alive || process.start != report.start || !process.awaits_answer(report.result.execution)
         {
@@ -63,7 +67,7 @@ impl World {
         self.rng.between(1, longest)
     }
 
-    pub(super) fn report_arrives(&mut self, host: usize, report: Report) {
+    pub(in crate::full_cluster) fn report_arrives(&mut self, host: usize, report: Report) {
         let Some(node) = self.hosts[host].up.as_ref().map(|up| up.tracker.clone()) else { return };
         if node.leader().is_none() {
             let known = node.raft().metrics().leader.filter(|leader| Some(*leader) != self.hosts[host].id);
@@ -87,7 +91,7 @@ impl World {
     }
 
     /// Sends the new answers on their way, or loses them.
-    pub(super) fn collect_answers(&mut self) {
+    pub(in crate::full_cluster) fn collect_answers(&mut self) {
         let answers = std::mem::take(&mut *self.answers.lock());
         for (Report { tracker, start, result }, answer) in answers {
             if self.healing || !self.rng.percent(10) {
@@ -97,7 +101,7 @@ impl World {
         }
     }
 
-    pub(super) fn answer_arrives(
+    pub(in crate::full_cluster) fn answer_arrives(
         &mut self,
         number: usize,
         start: u64,

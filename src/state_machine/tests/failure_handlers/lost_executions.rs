@@ -3,13 +3,13 @@
 use expect_test::expect;
 use raftsman_domain::{Action, Identity, JobSpec, Millis};
 
-use super::helpers::{group, plain_job};
 use crate::fixture::Fixture;
 use crate::schema::codec::{decode_row, encode_row};
 use crate::schema::command::{OfflineReason, Reclaim, ReclaimReason, TrackerOffline, TrackerOnline};
 use crate::schema::extension::OnlineExtension;
 use crate::schema::reply::Push;
 use crate::schema::row::FinalState;
+use crate::tests::helpers::{group, plain_job};
 use crate::{Command, Key, MissedPolicy, Restore};
 
 /// Starts the job at most once, and lets its TaskTracker go silent.

@@ -4,6 +4,8 @@
 //! The SDK's code and the client port are not included. The path from a stream to the leader's loop mirrors
 //! `rpc`.
 
+pub(super) mod balancer;
+
 use std::collections::VecDeque;
 
 use raftsman_domain::{Action, ExecutionId, Millis, Outcome};
