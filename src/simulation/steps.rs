@@ -245,9 +245,13 @@ impl World {
 
     /// Freezes a TaskTracker for a time that may be shorter or longer than the reclaim timeout.
     fn freeze_tracker(&mut self) {
-        let number = self.rng.below(self.trackers.len());
+        let random = self.rng.below(self.trackers.len());
+        // Few executions are at most once, so a random choice would rarely leave one out of contact.
+        let preferred = self.trackers.iter().position(|tracker| tracker.has_execution_that_continues());
+        let number = preferred.unwrap_or(random);
         if self.trackers[number].alive && !self.is_frozen(number) {
-            let pause = self.rng.between(200, 3 * RECLAIM_AFTER);
+            let shortest = if preferred.is_some() { RECLAIM_AFTER } else { 200 };
+            let pause = self.rng.between(shortest, 3 * RECLAIM_AFTER);
             if pause > RECLAIM_AFTER + 1_000 {
                 self.history.count_event(RareEvent::Zombies);
             }

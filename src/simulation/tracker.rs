@@ -248,6 +248,11 @@ impl Tracker {
         self.unacked.contains_key(&execution)
     }
 
+    /// Whether it runs an at-most-once job that it would not stop after losing the cluster.
+    pub(super) fn has_execution_that_continues(&self) -> bool {
+        self.traits().continues_at_most_once && self.running.values().any(|running| running.is_at_most_once)
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.running.is_empty() && self.unacked.is_empty()
     }

@@ -238,7 +238,11 @@ impl World {
             } else {
                 [jobs::kind(jobs::KINDS[0])].into()
             };
-            let capacity = self.rng.between(1, 6) as u32;
+            let mut capacity = self.rng.between(1, 6) as u32;
+            // Only a TaskTracker with an even capacity continues its at-most-once jobs.
+            if self.workload.kind == WorkloadKind::Checkpoints && number < jobs::GROUPS.len() {
+                capacity = capacity.next_multiple_of(2);
+            }
             self.trackers.push(Tracker::new(group, identity, kinds, capacity));
             self.backlogs.push(Vec::new());
             self.thawed.push(0);
