@@ -249,6 +249,7 @@ impl Tracker {
     }
 
     /// Whether it runs an at-most-once job that it would not stop after losing the cluster.
+    #[cfg(test)]
     pub(super) fn has_execution_that_continues(&self) -> bool {
         self.traits().continues_at_most_once && self.running.values().any(|running| running.is_at_most_once)
     }
