@@ -36,8 +36,6 @@ COMMAND_TIMEOUT_SECONDS = 180
 @dataclass(frozen=True)
 class ClusterOptions:
     nodes: int = 3
-    #: How many of them are learners. If there are any, only the traffic to them is delayed, as if they were in a second site.
-    learners: int = 0
     #: `KEY=VALUE` for every node.
     settings: Sequence[str] = ()
     #: The round trip between nodes. Unless it is 0, a proxy delays their traffic. Clients are not delayed.
@@ -46,6 +44,8 @@ class ClusterOptions:
     delays_syncs: bool = False
     #: Additional environment variables of every node.
     environment: Mapping[str, str] = field(default_factory=dict)
+    #: How many of the nodes are learners. If there are any, only the traffic to them is delayed, as if they were in a second site.
+    learners: int = 0
 
 
 @dataclass(frozen=True)

@@ -6,16 +6,17 @@ import signal
 import socket
 import sys
 from base64 import b64decode, b64encode
+from pathlib import Path
 
 EXIT_CODES = {"EXECUTE_SUCCESS": 0, "EXECUTE_FAILED": 65, "EXECUTE_LATER": 75}
 
 
 def read_inputs() -> dict[str, object]:
-    try:
-        with open(os.environ["RAFTSMAN_INPUTS"], "rb") as file:
-            inputs = [json.loads(line) for line in file]
-    except FileNotFoundError:
+    path = Path(os.environ["RAFTSMAN_INPUTS"])
+    # Opening the pipe that stands in for withheld inputs would fail the run only after the script has ended.
+    if path.is_fifo():
         return {"error": {"message": "the inputs are withheld, because a secret was masked in one"}}
+    inputs = [json.loads(line) for line in path.read_bytes().splitlines()]
     if states := [one["state"] for one in inputs if one["state"] != "SUCCEEDED"]:
         return {"error": {"message": f"an input has the state {states[0]}"}}
     if any(one.get("cut") for one in inputs):
