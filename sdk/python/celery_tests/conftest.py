@@ -53,6 +53,8 @@ def webhook():
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory, webhook):
     configuration = f'[alarms]\nevaluate_every = "500ms"\nwebhooks = ["ops=http://{HOST}:{webhook.server_port}"]\n'
+    # By default, the started tasks of a lost worker would end only after another minute.
+    configuration += '[scheduler]\nout_of_contact_max = "2s"\n'
     with RealCluster(Path(os.environ["RAFTSMAN_BINARY"]), tmp_path_factory.mktemp("cluster"), configuration) as started:
         yield started
 

@@ -179,6 +179,7 @@ def test_a_worker_that_returns_after_a_freeze_spoils_no_outcome(site):
     frozen.send_signal(signal.SIGSTOP)
     site.worker(name="w2")
     wait_until(lambda: site.starts("moved"))
+    assert site.ended(running.id)["outcome_unknown"]
     frozen.send_signal(signal.SIGCONT)
     wait_until(lambda: datetime.now(UTC) > expires)
     site.release("running")
