@@ -372,9 +372,9 @@ class Runner:
             if (found := [index for index in indexes if index % keys == key]) != list(range(key, count, keys)):
                 raise Violation(f"the jobs of key {key} were accepted as {found}")
 
-    def do_expect_row(self, text: str, fields: Json) -> None:
-        """An outbox row must be a body of `POST /v1/jobs` that matches the pattern."""
-        if match(fields, normalise(parse_request(text, ("payload",))), self.variables) is None:
+    def do_expect_row(self, text: str, fields: Json, contains: str = "") -> None:
+        """An outbox row must be a body of `POST /v1/jobs` that matches the pattern, and its text must have `contains`."""
+        if contains not in text or match(fields, normalise(parse_request(text, ("payload",))), self.variables) is None:
             raise Violation(f"the row is {text}")
 
     def do_expect_in_excerpt(self, text: str, error: str) -> None:
