@@ -82,7 +82,8 @@ def job(line: dict[str, Any]) -> Job:
         options.update(gate=Gate(gate["name"], breaker=breaker(gate.get("breaker"))), gate_key=gate.get("key", ""))
     if "steps" in options:
         return Job(Steps(*(Step(step.pop("kind", None), **step) for step in options.pop("steps"))), **options)
-    return Job(line.get("kind", ""), base64.b64decode(line.get("payload_base64", "")), **options)
+    payload = b"x" * options.pop("payload_bytes", 0) or base64.b64decode(line.get("payload_base64", ""))
+    return Job(line.get("kind", ""), payload, **options)
 
 
 def breaker(fields: dict[str, Any] | None) -> Breaker | None:
@@ -106,9 +107,10 @@ def submit(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
 
 
 def outbox_json(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
-    """Encodes one job for an outbox."""
-    spec = job(line["job"])
-    return {"json": client.outbox_json(spec.kind, spec.payload, **spec.options)}
+    """Submits one job in a transaction, which is the list that receives the row."""
+    spec, rows = job(line["job"]), list[str]()
+    client.submit(spec.kind, spec.payload, transaction=rows, **spec.options)
+    return {"json": rows[0]}
 
 
 def submit_many(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
@@ -195,7 +197,7 @@ def call(line: dict[str, Any]) -> None:
     """Runs a client command and writes its response."""
     request_timeout = seconds(line.get("timeout") if not line["do"].startswith("result") else None, 30)
     is_shared = line["do"] == "result" or (line["do"] == "submit" and "timeout" not in line)
-    client = shared_client() if is_shared else JobClient(request_timeout=request_timeout, **client_options)
+    client = shared_client() if is_shared else JobClient(request_timeout=request_timeout, outbox=list.append, **client_options)
     try:
         emit(answer=line["call"], **CALLS[line["do"]](client, line))
     except RaftsmanError as failure:

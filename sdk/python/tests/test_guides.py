@@ -6,10 +6,10 @@ import contextlib
 import contextvars
 import json
 import re
+import unittest.mock
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-from unittest.mock import MagicMock
 
 import pytest
 
@@ -72,7 +72,7 @@ def test_failures_guide() -> None:
         JobClient().submit(guide["convert"], 7)
         recorder.run(tracker)
     assert messages == [f"convert has failed (error) with {left} retries left: division by zero" for left in (2, 1, 0)]
-    assert failed == {7: "RETRIES_EXHAUSTED"}
+    assert failed == {7: "ZeroDivisionError: division by zero"}
 
 
 def test_values_guide() -> None:
@@ -130,13 +130,13 @@ def test_gates_guide(raftsman_cluster: DevCluster) -> None:
 
 
 def test_outbox_guide() -> None:
-    tracker, recorder, connection = TaskTracker("outbox-guide"), RecordingTransport(), MagicMock()
-    ship, client = tracker.job("ship", priority=5)(lambda order: None), JobClient(transport=recorder)
-    execute(blocks("outbox.md"), client=client, ship=ship)["place_order"](connection, Order(7))
-    assert recorder.jobs() == []
-    client.submit(ship, Order(7), max_retries=3)
-    row = json.loads(connection.execute.call_args.args[1][0])
-    assert row["task_id"] and row == {**recorder.jobs()[0].all, "task_id": row["task_id"]}
+    tracker, db = TaskTracker("outbox-guide"), unittest.mock.MagicMock()
+    ship = tracker.job("ship")(lambda order: None)
+    guide = execute(blocks("outbox.md"), tracker=tracker, ship=ship, Order=Order, unittest=unittest)
+    with RecordingTransport() as recorder:
+        guide["test_place_order"](recorder)
+        guide["place_order"](db, Order(8))
+    assert json.loads(db.execute.call_args.args[1][0])["payload"] == {"id": 8}
 
 
 def test_a_request_id_does_not_cover_the_trace_context(raftsman_cluster: DevCluster) -> None:

@@ -63,7 +63,13 @@ assert_type(untyped.submit("a").result(), Any)
 assert_type(untyped.job("1.0").result(), Any)
 any_client: JobClient = client
 any_handle: JobHandle = client.submit(ship, Order(1))
+assert_type(client.submit(ship, Order(1), transaction=object(), delay=5), None)
+assert_type(client.submit(context_first, Order(1), transaction=object()), None)
+assert_type(client.submit(bind(add, 1, 2), transaction=object()), None)
+assert_type(client.submit_many([], transaction=object()), None)
+async def insert(transaction: list[str], row: str) -> None: ...
 async def main() -> None:
+    assert_type(await AsyncJobClient(outbox=insert).submit("a", transaction=[]), None)
     assert_type(await (await awaitable.submit(ship, Order(1))).result(), Label)
 """
 BAD = """
@@ -79,6 +85,9 @@ untyped.submit(context_last, Label(""))  # error
 client.submit(nothing, Order(1))  # error
 client.submit(ship, Order(1), max_retries="3")  # error
 number: int = client.submit(ship, Order(1)).result()  # error
+client.submit(ship, Order(1), transaction=object()).result()  # error
+client.submit(ship, "order 1", transaction=object())  # error
+client.submit(ship, Order(1), transaction=object(), request_id="r")  # error
 tracker.job("g", run_timeut=5)  # error
 async def main() -> None:
     await awaitable.submit(ship, 1)  # error

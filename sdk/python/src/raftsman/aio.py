@@ -2,6 +2,7 @@
 
 import asyncio
 import concurrent.futures
+import inspect
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Sequence
 from datetime import datetime
 from typing import Any, Generic, Literal, NoReturn, Unpack, overload
@@ -36,6 +37,8 @@ class AsyncJobClient(Generic[Typed]):
 
     Every call can be cancelled. A submit that is cancelled while it is queued is never sent. One that has been sent may
     still take effect, so repeat it with the same `request_id`.
+
+    The `outbox` function runs on the event loop, and its result is awaited if it is awaitable.
     """
 
     @overload
@@ -100,12 +103,57 @@ class AsyncJobClient(Generic[Typed]):
     async def submit(
         self, kind: str | Steps, payload: Any = None, **options: Unpack[SubmitOptions]
     ) -> AsyncJobHandle[Any, Typed]: ...
+    # A submit with a transaction has no handle.
+    @overload
     async def submit(
-        self, kind: Kind | Steps, payload: Any = None, *_: NoReturn, request_id: str | None = None, **options: Unpack[JobOptions]
-    ) -> AsyncJobHandle:
+        self,
+        kind: Callable[[JobContext, Payload], object],
+        payload: Payload,
+        *,
+        transaction: object,
+        **options: Unpack[JobOptions],
+    ) -> None: ...
+    @overload
+    async def submit(
+        self,
+        kind: Callable[[Payload, JobContext], object],
+        payload: Payload,
+        *,
+        transaction: object,
+        **options: Unpack[JobOptions],
+    ) -> None: ...
+    @overload
+    async def submit(
+        self,
+        kind: Callable[[JobContext], object] | str | Steps,
+        payload: Any = None,
+        *,
+        transaction: object,
+        **options: Unpack[JobOptions],
+    ) -> None: ...
+    @overload
+    async def submit(
+        self, kind: Callable[[Payload], object], payload: Payload, *, transaction: object, **options: Unpack[JobOptions]
+    ) -> None: ...
+    @overload
+    async def submit(
+        self, kind: Callable[[], object], payload: None = None, *, transaction: object, **options: Unpack[JobOptions]
+    ) -> None: ...
+    async def submit(
+        self,
+        kind: Kind | Steps,
+        payload: Any = None,
+        *_: NoReturn,
+        request_id: str | None = None,
+        transaction: object = NOT_GIVEN,
+        **options: Unpack[JobOptions],
+    ) -> AsyncJobHandle | None:
         """See `JobClient.submit`."""
         if _:
             raise TypeError(_guesses.SEVERAL_PAYLOADS)
+        if transaction is not NOT_GIVEN:
+            await self._insert([Job(kind, payload, **options)], transaction, request_id)
+            return None
         result = await self._perform(_submit.submit(self.client._submitter, Job(kind, payload, **options), request_id))
         return self._handle_for(kind, result)
 
@@ -119,9 +167,18 @@ class AsyncJobClient(Generic[Typed]):
         """See `JobClient.cron`."""
         return await self.submit(kind, payload, **_submit.cron_options(expression, options))
 
-    async def submit_many(self, jobs: Iterable[Job], *, request_id: str | None = None) -> list[AsyncJobHandle | Rejected]:
+    @overload
+    async def submit_many(self, jobs: Iterable[Job], *, request_id: str | None = None) -> list[AsyncJobHandle | Rejected]: ...
+    @overload
+    async def submit_many(self, jobs: Iterable[Job], *, transaction: object) -> None: ...
+    async def submit_many(
+        self, jobs: Iterable[Job], *, request_id: str | None = None, transaction: object = NOT_GIVEN
+    ) -> list[AsyncJobHandle | Rejected] | None:
         """See `JobClient.submit_many`."""
         batch = list(jobs)
+        if transaction is not NOT_GIVEN:
+            await self._insert(batch, transaction, request_id)
+            return None
         results = await self._perform(_submit.submit_many(self.client._submitter, batch, request_id))
         return [
             item if isinstance(item, Rejected) else self._handle_for(job._bound or job.kind, item)
@@ -189,6 +246,12 @@ class AsyncJobClient(Generic[Typed]):
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
+
+    async def _insert(self, jobs: Sequence[Job], transaction: object, request_id: str | None) -> None:
+        with self.client._outbox.inserts(jobs, transaction, request_id) as inserts:
+            for insert in inserts:
+                if inspect.isawaitable(result := insert()):
+                    await result
 
     def _handle_for(self, kind: Kind | Steps, result: dict[str, Any]) -> AsyncJobHandle:
         return AsyncJobHandle(self, self.client._handle_for(kind, result))

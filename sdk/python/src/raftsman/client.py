@@ -1,5 +1,6 @@
 """The JobClient, which submits, awaits, manages and reads jobs."""
 
+import inspect
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -10,6 +11,7 @@ from ._api import _job_operations, _redirect, _submit
 from ._api._access import Access
 from ._api._job_operations import NOT_GIVEN
 from ._api._operation import Operation, Pages, perform
+from ._api._outbox import Insert, Outbox
 from ._api._recording import Recorder, unsupported_call
 from ._api._transport import Transport
 from ._support import _guesses
@@ -39,6 +41,7 @@ class _Settings(TypedDict, total=False):
     access: Access | None
     middleware: Iterable[Middleware]
     transport: Recorder | None
+    outbox: Insert | None
 
 
 class JobClient(Generic[Typed]):
@@ -50,6 +53,9 @@ class JobClient(Generic[Typed]):
 
     `middleware` wraps each submit. With `typed_results=True`, `JobHandle.result` converts the result of a submitted function
     to its declared return type, such as a dataclass. Otherwise it returns the parsed JSON.
+
+    `outbox` is the application's function that inserts one row into the table `raftsman_outbox`. A submit that names a
+    `transaction` calls it with that value and the row's text.
 
     With a `raftsman.testing.RecordingTransport` as its `transport`, the client records its submits instead of sending them.
     """
@@ -78,7 +84,11 @@ class JobClient(Generic[Typed]):
         middleware: Iterable[Middleware] = (),
         typed_results: bool = False,
         transport: Recorder | None = None,
+        outbox: Insert | None = None,
     ) -> None:
+        if outbox is not None and not callable(outbox):
+            raise TypeError("invalid outbox; use a function that takes a transaction and a row's text, and inserts the row")
+        self._insert_row = outbox
         if transport is not None and not isinstance(transport, Recorder):
             raise TypeError(f"invalid transport {transport!r}; use a raftsman.testing.RecordingTransport")
         self._own_recorder = transport
@@ -134,26 +144,71 @@ class JobClient(Generic[Typed]):
     ) -> JobHandle[Value, Typed]: ...
     @overload
     def submit(self, kind: str | Steps, payload: Any = None, **options: Unpack[SubmitOptions]) -> JobHandle[Any, Typed]: ...
+    # A submit with a transaction has no handle.
+    @overload
     def submit(
-        self, kind: Kind | Steps, payload: Any = None, *_: NoReturn, request_id: str | None = None, **options: Unpack[JobOptions]
-    ) -> JobHandle:
+        self,
+        kind: Callable[[JobContext, Payload], object],
+        payload: Payload,
+        *,
+        transaction: object,
+        **options: Unpack[JobOptions],
+    ) -> None: ...
+    @overload
+    def submit(
+        self,
+        kind: Callable[[Payload, JobContext], object],
+        payload: Payload,
+        *,
+        transaction: object,
+        **options: Unpack[JobOptions],
+    ) -> None: ...
+    @overload
+    def submit(
+        self,
+        kind: Callable[[JobContext], object] | str | Steps,
+        payload: Any = None,
+        *,
+        transaction: object,
+        **options: Unpack[JobOptions],
+    ) -> None: ...
+    @overload
+    def submit(
+        self, kind: Callable[[Payload], object], payload: Payload, *, transaction: object, **options: Unpack[JobOptions]
+    ) -> None: ...
+    @overload
+    def submit(
+        self, kind: Callable[[], object], payload: None = None, *, transaction: object, **options: Unpack[JobOptions]
+    ) -> None: ...
+    def submit(
+        self,
+        kind: Kind | Steps,
+        payload: Any = None,
+        *_: NoReturn,
+        request_id: str | None = None,
+        transaction: object = NOT_GIVEN,
+        **options: Unpack[JobOptions],
+    ) -> JobHandle | None:
         """Submits a job. `JobOptions` describes the options.
 
             job = client.submit("order.ship", {"order_id": 7}, node_group="trade", max_retries=3)
 
         `kind` may also be a function that is registered with a TaskTracker, such a function with its arguments from `bind`,
         or the `Steps` of a workflow. Calls with the same `request_id` within 24 hours submit the job only once.
+
+        With a `transaction`, the job is checked and passed to the client's `outbox` function, whose errors are raised unchanged.
+        The cluster creates the job after the commit, so the call returns `None`. It takes no `request_id`.
         """
         if _:
             raise TypeError(_guesses.SEVERAL_PAYLOADS)
+        if transaction is not NOT_GIVEN:
+            self._insert([Job(kind, payload, **options)], transaction, request_id)
+            return None
         return self._handle_for(kind, self._perform(_submit.submit(self._submitter, Job(kind, payload, **options), request_id)))
 
     def outbox_json(self, kind: Kind | Steps, payload: Any = None, **options: Unpack[JobOptions]) -> str:
-        """Returns the job that `submit` would send, as text for the table `raftsman_outbox`. It does not contact the cluster.
-
-        cursor.execute("INSERT INTO raftsman_outbox (job) VALUES (%s)", [client.outbox_json(ship, order)])
-        """
-        return _submit.outbox_json(self._submitter, Job(kind, payload, **options))
+        """Returns the row that a `submit` with a transaction would insert. It does not contact the cluster."""
+        return self._outbox.row(Job(kind, payload, **options))
 
     def cron(self, kind: Kind | Steps, expression: str, payload: Any = None, **options: Unpack[JobOptions]) -> JobHandle:
         """Submits a job that runs on a cron schedule.
@@ -164,9 +219,21 @@ class JobClient(Generic[Typed]):
         """
         return self.submit(kind, payload, **_submit.cron_options(expression, options))
 
-    def submit_many(self, jobs: Iterable[Job], *, request_id: str | None = None) -> list[JobHandle | Rejected]:
-        """Submits up to 10,000 jobs in one call. Returns a handle or a `Rejected` error for each job, in the same order."""
+    @overload
+    def submit_many(self, jobs: Iterable[Job], *, request_id: str | None = None) -> list[JobHandle | Rejected]: ...
+    @overload
+    def submit_many(self, jobs: Iterable[Job], *, transaction: object) -> None: ...
+    def submit_many(
+        self, jobs: Iterable[Job], *, request_id: str | None = None, transaction: object = NOT_GIVEN
+    ) -> list[JobHandle | Rejected] | None:
+        """Submits up to 10,000 jobs in one call. Returns a handle or a `Rejected` error for each job, in the same order.
+
+        With a `transaction`, it inserts one row for each job and returns `None`. An invalid job fails the call before any insert.
+        """
         batch = list(jobs)
+        if transaction is not NOT_GIVEN:
+            self._insert(batch, transaction, request_id)
+            return None
         results = self._perform(_submit.submit_many(self._submitter, batch, request_id))
         return [
             item if isinstance(item, Rejected) else self._handle_for(job._bound or job.kind, item)
@@ -253,6 +320,19 @@ class JobClient(Generic[Typed]):
     @property
     def _submitter(self) -> _submit.Submitter:
         return _submit.Submitter(self.node_group, self._middleware)
+
+    @property
+    def _outbox(self) -> Outbox:
+        return Outbox(self._submitter, self._insert_row, self._recorder)
+
+    def _insert(self, jobs: Sequence[Job], transaction: object, request_id: str | None) -> None:
+        with self._outbox.inserts(jobs, transaction, request_id) as inserts:
+            for insert in inserts:
+                # Returning from here would lose the job without an error.
+                if inspect.isawaitable(result := insert()):
+                    if inspect.iscoroutine(result):
+                        result.close()
+                    raise TypeError("the outbox function is async, but a JobClient cannot await it; use an AsyncJobClient")
 
     def _handle_for(self, kind: Kind | Steps, result: dict[str, Any]) -> JobHandle:
         function = kind if self._typed_results and callable(kind) else None

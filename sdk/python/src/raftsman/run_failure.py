@@ -21,10 +21,12 @@ class RunFailure:
     error: str
     outcome_unknown: bool
     """Whether the run is at most once and may have done its work."""
+    message: str = ""
+    """The error in one line, without its traceback, such as `ValueError: bad address`."""
 
     @staticmethod
     def of(data: dict[str, Any]) -> RunFailure:
         """@private"""
-        texts = {name: data.get(name, "") for name in ("job_id", "run_id", "task_id", "kind", "cause", "error")}
+        texts = {name: data.get(name, "") for name in ("job_id", "run_id", "task_id", "kind", "cause", "error", "message")}
         planned_time = parse_timestamp(data.get("planned_time"))
         return RunFailure(**texts, planned_time=planned_time, outcome_unknown=data.get("outcome_unknown", False))

@@ -201,7 +201,8 @@ def _executions_of(tracker: TaskTracker, spec: dict[str, Any], runs: list[JobRun
     if run.outcome != "EXECUTE_SUCCESS" and spec.get("failure_handler"):
         failure = {name: harness.execution.job._push[name] for name in ("job_id", "run_id", "task_id", "kind", "planned_time")}
         failure["cause"] = "FAILED" if run.outcome == "EXECUTE_FAILED" else "RETRIES_EXHAUSTED"
-        failure.update(error=run.error, outcome_unknown=run.at_most_once and run.outcome == "EXECUTE_EXCEPTION")
+        failure.update(error=run.error, message=run.error.partition("\n")[0])
+        failure["outcome_unknown"] = run.at_most_once and run.outcome == "EXECUTE_EXCEPTION"
         handler = {name: spec[name] for name in _HANDLER_FIELDS if name in spec}
         handler.update(
             kind=spec["failure_handler"], job_id=f"{run.job_id.removesuffix('.0')}.1", retry=_HANDLER_RETRY, failure=failure

@@ -9,12 +9,10 @@ from .._encoding import _serialization
 from ..errors import RaftsmanError, batch_rejection
 from ..options import Kind, resolve_kind
 from . import _redirect
+from ._job_check import invalid, problems
 from ._request import Request
 
-#: The cluster's limits for names, in characters, and its default limit for a payload.
-_LENGTHS_MAX = {"kind": 64, "node_group": 64, "task_id": 256}
 _REQUEST_ID_LENGTH_MAX = 256
-_PAYLOAD_BYTES_MAX = 1 << 20
 
 
 @dataclass(frozen=True)
@@ -28,6 +26,8 @@ class RecordedJob:
     params: dict[str, str]
     payload_bytes: bytes
     all: dict[str, Any] = field(repr=False)
+    transaction: Any = field(default=None, repr=False)
+    """The transaction that the submit named, or `None` for a direct submit."""
 
     @property
     def payload(self) -> Any:
@@ -77,15 +77,15 @@ class Recorder:
             raise batch_rejection(result["refusal"])
         return result
 
-    def _record(self, job: dict[str, Any]) -> dict[str, Any]:
+    def _record(self, job: dict[str, Any], transaction: object = None) -> dict[str, Any]:
+        if found := problems(job):
+            return {"outcome": "REFUSED", "refusal": _refusal(found)}
         payload = _serialization.decode_field(job, "payload")
-        if problems := _problems(job, payload):
-            return {"outcome": "REFUSED", "refusal": _refusal(problems)}
         with self._lock:
             self._count += 1
             job_id = f"{self._count}.0"
-            names = (job.get("task_id") or "", job["node_group"], job["kind"])
-            self._jobs.append(RecordedJob(job_id, *names, job.get("params") or {}, payload, job))
+            names = (job["task_id"], job["node_group"], job["kind"])
+            self._jobs.append(RecordedJob(job_id, *names, job.get("params") or {}, payload, job, transaction))
         return {"outcome": "ACCEPTED", "job_id": job_id, "revision": 1}
 
 
@@ -95,29 +95,6 @@ def unsupported_call(call: str) -> RaftsmanError:
     return RaftsmanError(f"a recording client only records submits, so it cannot perform {call}; {fix}")
 
 
-def _problems(job: dict[str, Any], payload: bytes) -> dict[str, str]:
-    """Applies those of the cluster's rules that an application's data can break."""
-    problems = {}
-    for name, length_max in _LENGTHS_MAX.items():
-        value = job.get(name)
-        is_valid = isinstance(value, str) and 0 < len(value) <= length_max and not any(map(_is_control, value))
-        if not is_valid and (name != "task_id" or value not in (None, "")):
-            problems[name] = f"must be a string of 1 to {length_max} printable characters"
-    for name in ("params", "secret_params"):
-        if not all(isinstance(value, str) for value in dict(job.get(name) or {}).values()):
-            problems[name] = "must have only strings as values"
-    if len(payload) > _PAYLOAD_BYTES_MAX:
-        problems["payload"] = f"has {len(payload)} bytes; at most {_PAYLOAD_BYTES_MAX} are allowed"
-    return problems
-
-
-def _is_control(character: str) -> bool:
-    return character < " " or "\x7f" <= character < "\xa0"
-
-
-def _refusal(problems: dict[str, str]) -> dict[str, Any]:
-    return {
-        "reason": "INVALID_ARGUMENT",
-        "message": "; ".join(f"{name} {problem}" for name, problem in problems.items()),
-        "violations": [{"field": name, "problem": problem} for name, problem in problems.items()],
-    }
+def _refusal(fields: dict[str, str]) -> dict[str, Any]:
+    violations = [{"field": name, "problem": problem} for name, problem in fields.items()]
+    return {"reason": "INVALID_ARGUMENT", "message": str(invalid(fields)), "violations": violations}

@@ -6,7 +6,7 @@ import contextlib
 import functools
 import json
 import uuid
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote
 
@@ -50,12 +50,16 @@ def submit(submitter: Submitter, job: Job, request_id: str | None) -> Operation[
         return (yield from send(submit_request(encode_job(job), request_id)))
 
 
-def outbox_json(submitter: Submitter, job: Job) -> str:
-    """Returns the body that `submit` would send."""
-    job = _resolve_with_task_id(job, submitter.node_group, None, 0)
+@contextlib.contextmanager
+def encoded_in_middleware(submitter: Submitter, jobs: Sequence[Job]) -> Iterator[list[dict[str, Any]]]:
+    """Yields the bodies that `submit` would send. The block runs inside the middleware of every job."""
     with contextlib.ExitStack() as stack:
-        _enter_middleware(stack, submitter.middleware, job)
-        return (submit_request(encode_job(job), None).encode_body() or b"").decode()
+        bodies = []
+        for given in jobs:
+            job = _resolve_with_task_id(given, submitter.node_group, None, 0)
+            _enter_middleware(stack, submitter.middleware, job)
+            bodies.append(encode_job(job))
+        yield bodies
 
 
 def put_schedule(submitter: Submitter, job: Job, *, declared: bool) -> Operation[dict[str, Any]]:

@@ -9,6 +9,16 @@ from datetime import UTC, datetime, timedelta
 Duration = float | timedelta | str
 
 _DURATION = re.compile(r"(\d+(?:\.\d+)?)(ms|s)")
+#: The cluster's units and their lengths in milliseconds. Each may appear once, in this order.
+_UNITS = {
+    "w|weeks?": 604_800_000,
+    "d|days?": 86_400_000,
+    "h|hrs?|hours?": 3_600_000,
+    "m|mins?|minutes?": 60_000,
+    "s|secs?|seconds?": 1000,
+    "ms|millis|milliseconds": 1,
+}
+_WRITTEN_DURATION = re.compile("".join(rf"(?: *([0-9]+)(?:\.([0-9]{{1,12}}))? *(?:{unit}))?" for unit in _UNITS))
 
 
 def format_duration(duration: Duration) -> str:
@@ -26,6 +36,14 @@ def parse_duration(text: str | None, default: float = 0.0) -> float:
     """Converts an API duration, such as `250ms` or `90s`, to seconds."""
     match = _DURATION.fullmatch(text or "")
     return default if not match else float(match[1]) / (1000 if match[2] == "ms" else 1)
+
+
+def duration_ms(text: object) -> int | None:
+    """Reads a duration such as `1h30m` or `1.5 s` as the cluster does. Returns `None` for anything else."""
+    if not isinstance(text, str) or not text or not (match := _WRITTEN_DURATION.fullmatch(text)):
+        return None
+    parts = zip(match.groups("0")[::2], match.groups("0")[1::2], _UNITS.values(), strict=True)
+    return sum(int(whole + fraction) * unit // int(10 ** len(fraction)) for whole, fraction, unit in parts)
 
 
 def format_timestamp(at: datetime) -> str:

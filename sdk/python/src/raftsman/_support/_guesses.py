@@ -28,6 +28,7 @@ JOB = _table(
     {
         **_GROUP,
         "id job_id unique_id unique unique_opts unique_key deduplication": "use task_id, which is unique among active jobs",
+        "transaction tx": "pass transaction to the client's submit or submit_many",
         "idempotency_key": "pass request_id to submit",
         "retry retries": "use max_retries, a number",
         "attempts max_attempts tries": "use max_retries, which does not count the first attempt",
