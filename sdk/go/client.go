@@ -44,9 +44,12 @@ type Config struct {
 	RequestTimeout time.Duration
 	// Middleware wraps every submit. The first one is outermost.
 	Middleware []SubmitMiddleware
+	// Outbox inserts the row of each job that is submitted with [InTransaction]. Other submits go to the cluster directly.
+	Outbox OutboxFunc
 	// Logger receives warnings, and is the default logger of TaskTrackers and Listeners. Default: [slog.Default].
 	Logger *slog.Logger
 	// Recorder is for tests. The client then checks submits and adds them to it, connects to nothing, and fails every other call.
+	// It accepts a transaction without Outbox. If Outbox is set, a job with a transaction is recorded after that has succeeded.
 	Recorder *Recorder
 }
 
@@ -58,6 +61,7 @@ type Client struct {
 	nodeGroup      string
 	requestTimeout time.Duration
 	middleware     []SubmitMiddleware
+	outbox         OutboxFunc
 	logger         *slog.Logger
 	submits        *submitQueues
 	waits          *sharedWaits
@@ -77,6 +81,7 @@ func NewClient(config Config) (*Client, error) {
 		nodeGroup:      cmp.Or(config.NodeGroup, "default"),
 		requestTimeout: cmp.Or(config.RequestTimeout, defaultRequestTimeout),
 		middleware:     slices.Clone(config.Middleware),
+		outbox:         config.Outbox,
 		logger:         config.Logger,
 		waits:          &sharedWaits{},
 	}

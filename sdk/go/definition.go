@@ -17,7 +17,7 @@ func Define[P, R any](kind string, defaults ...Options) Definition[P, R] {
 	return Definition[P, R]{Kind: kind, Defaults: Options{}.merged(defaults...)}
 }
 
-// Submit submits a job and returns once the cluster has stored it.
+// Submit submits a job and returns once the cluster has stored it or, with [InTransaction], once its row has been inserted.
 func (d Definition[P, R]) Submit(ctx context.Context, client *Client, payload P, options ...Options) (*Handle[R], error) {
 	job, err := client.SubmitRequest(ctx, d.Request(payload, options...))
 	if err != nil {
@@ -28,9 +28,12 @@ func (d Definition[P, R]) Submit(ctx context.Context, client *Client, payload P,
 
 // Run submits a job and waits for its result, like [Definition.Submit] followed by [Handle.Result].
 func (d Definition[P, R]) Run(ctx context.Context, client *Client, payload P, options ...Options) (R, error) {
+	var zero R
+	if d.Defaults.merged(options...).transaction != nil {
+		return zero, invalid("transaction", "Run cannot wait for a job that starts only after the commit; use Submit with InTransaction")
+	}
 	job, err := d.Submit(ctx, client, payload, options...)
 	if err != nil {
-		var zero R
 		return zero, err
 	}
 	return job.Result(ctx)

@@ -2,37 +2,12 @@ package raftsman_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"log"
 
 	raftsman "github.com/raftsman/raftsman/sdk/go"
 )
-
-func shipOnCommit(ctx context.Context, tx *sql.Tx, client *raftsman.Client, order Order) error {
-	job, err := ship.OutboxJSON(ctx, client, order)
-	if err != nil {
-		return err
-	}
-	_, err = tx.ExecContext(ctx, "INSERT INTO raftsman_outbox (job) VALUES ($1)", job)
-	return err
-}
-
-func ExampleDefinition_OutboxJSON() {
-	var database *sql.DB // The application opens it with its own driver.
-	ctx := context.Background()
-	tx, err := database.BeginTx(ctx, nil)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer tx.Rollback()
-	if err := shipOnCommit(ctx, tx, raftsman.New(""), Order{ID: 7}); err != nil {
-		log.Print(err)
-		return
-	}
-	log.Print(tx.Commit())
-}
 
 func ExampleAddFailureHandler() {
 	ctx, stop := context.WithCancel(context.Background())

@@ -18,6 +18,7 @@ type RunFailure struct {
 	// Cause is FAILED, RETRIES_EXHAUSTED, WORKER_LOST, TIMED_OUT, TERMINATED, START_DEADLINE or STEP_FAILED. A newer cluster can have more.
 	Cause          string
 	Error          string // The run's error.
+	Message        string // The error in one line, without its stack.
 	OutcomeUnknown bool   `json:"outcome_unknown"` // Whether the work may have happened.
 }
 

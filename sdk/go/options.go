@@ -113,6 +113,9 @@ type Options struct {
 	Tags []string
 	// Notify sets the conditions that raise an alarm.
 	Notify *Notify
+
+	// transaction points to the argument of InTransaction, so that a nil argument differs from none.
+	transaction *any
 }
 
 // OnConflict is the behaviour of a submit when an active job has the same task id.
@@ -237,9 +240,10 @@ func (o Options) merged(overrides ...Options) Options {
 		if override.Gate != nil && override.Gate.Name == "" {
 			o.GateKey = ""
 		}
+		o.transaction = cmp.Or(override.transaction, o.transaction)
 		target, source := reflect.ValueOf(&o).Elem(), reflect.ValueOf(override)
 		for i := range source.NumField() {
-			if !source.Field(i).IsZero() {
+			if target.Field(i).CanSet() && !source.Field(i).IsZero() {
 				target.Field(i).Set(source.Field(i))
 			}
 		}
@@ -249,6 +253,9 @@ func (o Options) merged(overrides ...Options) Options {
 
 // encode returns the fields of the API's Job. A field that is explicitly removed is null.
 func (o Options) encode() (object, error) {
+	if o.transaction != nil {
+		return nil, invalid("transaction", "this call cannot be part of a transaction; pass InTransaction only to a submit")
+	}
 	job := object{}.set("task_id", o.TaskID).set("node_group", o.NodeGroup).set("on_conflict", o.OnConflict).
 		set("content_type", o.ContentType).set("params", o.Params).set("secret_params", map[string]string(o.SecretParams)).
 		set("priority", o.Priority).set("trace", o.Trace).set("trigger_time", o.RunAt).

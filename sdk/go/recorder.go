@@ -6,11 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"unicode/utf8"
 )
-
-// The limits that the cluster would apply.
-const taskIDLengthMax, nameLengthMax, payloadBytesMax = 256, 64, 1 << 20
 
 // Recorder collects the jobs that a client submits; see [Config.Recorder]. The zero value is ready, and is safe for concurrent use.
 type Recorder struct {
@@ -21,8 +17,9 @@ type Recorder struct {
 
 // RecordedJob is a submitted job, with its defaults and the changes of the middleware. [Decode] converts its payload to a Go value.
 type RecordedJob struct {
-	JobID string // The made-up id that the submit returned.
+	JobID string // The made-up id that the submit returned. It is empty for a submit with a transaction.
 	Request
+	Transaction any // The argument of [InTransaction], or nil for a direct submit.
 }
 
 // Jobs returns the recorded jobs, oldest first.
@@ -40,36 +37,31 @@ func (r *Recorder) Reset() {
 }
 
 // record accepts or rejects each job separately, as the cluster does.
-func (r *Recorder) record(requests []Request) []SubmitResult {
+func (r *Recorder) record(requests []Request, jobs []object) []SubmitResult {
 	r.mutex.Lock()
 	defer r.mutex.Unlock()
 	results := make([]SubmitResult, len(requests))
 	for i, request := range requests {
-		if err := checkLimits(request); err != nil {
+		if err := checkJob(jobs[i]); err != nil {
 			results[i] = SubmitResult{Outcome: "REFUSED", Err: err}
 			continue
 		}
 		r.count++
 		results[i] = SubmitResult{JobID: fmt.Sprintf("%d.0", r.count), Outcome: "ACCEPTED", Revision: 1}
 		request.Payload = slices.Clone(request.Payload)
-		r.jobs = append(r.jobs, RecordedJob{results[i].JobID, request})
+		r.jobs = append(r.jobs, RecordedJob{JobID: results[i].JobID, Request: request})
 	}
 	return results
 }
 
-func checkLimits(request Request) error {
-	for _, name := range []struct {
-		field, value string
-		lengthMax    int
-	}{{"task_id", request.TaskID, taskIDLengthMax}, {"node_group", request.NodeGroup, nameLengthMax}, {"kind", request.Kind, nameLengthMax}} {
-		if length := utf8.RuneCountInString(name.value); length == 0 || length > name.lengthMax {
-			return invalid(name.field, "%s has %d characters; use 1 to %d", name.field, length, name.lengthMax)
-		}
+// recordRows adds jobs that have been checked, each with its transaction.
+func (r *Recorder) recordRows(requests []Request, transactions []any) {
+	r.mutex.Lock()
+	defer r.mutex.Unlock()
+	for i, request := range requests {
+		request.Payload = slices.Clone(request.Payload)
+		r.jobs = append(r.jobs, RecordedJob{Request: request, Transaction: transactions[i]})
 	}
-	if len(request.Payload) > payloadBytesMax {
-		return invalid("payload", "the payload has %d bytes; at most %d are allowed", len(request.Payload), payloadBytesMax)
-	}
-	return nil
 }
 
 func recordingError(request call) *Error {

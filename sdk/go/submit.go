@@ -47,7 +47,7 @@ type Batch struct {
 // SubmitResult is the cluster's response for one job.
 type SubmitResult struct {
 	JobID     string `json:"job_id"` // The id of the new or existing job.
-	Outcome   string // ACCEPTED, EXISTS, REPLACED, or REFUSED if Err is set.
+	Outcome   string // ACCEPTED, EXISTS, REPLACED, OUTBOX with [InTransaction], or REFUSED if Err is set.
 	Revision  int    // The job's revision.
 	Unchanged bool   // Whether the outcome is REPLACED although the periodic job was already identical.
 	Err       error  `json:"-"` // The reason why this job of a batch was rejected.
@@ -68,15 +68,22 @@ func (c *Client) SubmitRequest(ctx context.Context, request Request) (*JobHandle
 	if err := c.applyDefaults(&batch); err != nil {
 		return nil, err
 	}
-	result, err := c.submitOne(ctx, batch, c.sendOne)
+	send, err := c.senderFor(batch, c.sendOne)
 	if err != nil {
 		return nil, err
+	}
+	result, err := c.submitOne(ctx, batch, send)
+	if err != nil {
+		return nil, err
+	}
+	if request.transaction != nil {
+		return &JobHandle{Submission: result, client: outboxClient}, nil
 	}
 	return &JobHandle{ID: result.JobID, Submission: result, client: c}, nil
 }
 
 // SubmitMany submits up to 10,000 jobs in one request. The cluster accepts or rejects each job separately, so check every
-// [SubmitResult.Err].
+// [SubmitResult.Err]. With [InTransaction], an invalid job fails the whole call instead.
 func (c *Client) SubmitMany(ctx context.Context, requests ...Request) ([]SubmitResult, error) {
 	return c.SubmitBatch(ctx, Batch{Requests: requests})
 }
@@ -90,7 +97,11 @@ func (c *Client) SubmitBatch(ctx context.Context, batch Batch) ([]SubmitResult, 
 	if err := c.applyDefaults(&batch); err != nil {
 		return nil, err
 	}
-	return c.submit(ctx, batch, c.sendBatch)
+	send, err := c.senderFor(batch, c.sendBatch)
+	if err != nil {
+		return nil, err
+	}
+	return c.submit(ctx, batch, send)
 }
 
 func (c *Client) applyDefaults(batch *Batch) error {
@@ -206,7 +217,7 @@ func (c *Client) enqueue(ctx context.Context, batch *Batch, submit *pendingSubmi
 		return nil, err
 	}
 	if recorder := c.transport.recorder; recorder != nil {
-		return recorder.record(batch.Requests), nil
+		return recorder.record(batch.Requests, jobs), nil
 	}
 	name := queueName{nodeGroup: batch.Requests[0].NodeGroup, feedbackGroup: batch.Requests[0].FeedbackGroup}
 	name.submitter = submitterOf(ctx)

@@ -37,6 +37,16 @@ func (o object) set(name string, value any) object {
 	return o
 }
 
+// at returns the value at a path such as "retry.fixed", or nil if it is not set.
+func (o object) at(path string) any {
+	name, rest, isNested := strings.Cut(path, ".")
+	if !isNested {
+		return o[name]
+	}
+	nested, _ := o[name].(object)
+	return nested.at(rest)
+}
+
 // withoutNulls removes the fields that only an update can reset.
 func (o object) withoutNulls() object {
 	for name, value := range o {

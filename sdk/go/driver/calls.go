@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"time"
@@ -30,6 +31,8 @@ type job struct {
 	FailureHandler string              `json:"failure_handler"`
 	ReclaimsMax    *int                `json:"reclaims_max"`
 	Every          duration
+	Debounce       *duration
+	PayloadBytes   int `json:"payload_bytes"`
 	Gate           *struct {
 		Name, Key string
 		Breaker   *raftsman.Breaker
@@ -40,12 +43,18 @@ type job struct {
 	}
 }
 
-func (j job) request() raftsman.Request {
+func (j job) request(overrides ...raftsman.Options) raftsman.Request {
 	options := raftsman.Options{
 		TaskID: j.TaskID, NodeGroup: j.NodeGroup, Params: j.Params, Priority: j.Priority, Delay: time.Duration(j.Delay),
 		MaxRetries: j.MaxRetries, Backoff: raftsman.Backoff{Fixed: time.Duration(j.RetryDelay)}, FeedbackGroup: j.FeedbackGroup,
 		OnConflict: j.OnConflict, Trace: raftsman.TraceContext{Traceparent: j.Traceparent}, AtMostOnce: j.AtMostOnce,
 		SecretPayload: j.SecretPayload, FailureHandler: j.FailureHandler, ReclaimsMax: j.ReclaimsMax,
+	}
+	if j.PayloadBytes > 0 {
+		j.Payload = bytes.Repeat([]byte("x"), j.PayloadBytes)
+	}
+	if j.Debounce != nil {
+		options.Debounce = &raftsman.Debounce{Delay: time.Duration(*j.Debounce)}
 	}
 	if gate := j.Gate; gate != nil {
 		options.Gate, options.GateKey = &raftsman.Gate{Name: gate.Name, Limits: &raftsman.GateLimits{Breaker: gate.Breaker}}, gate.Key
@@ -57,14 +66,15 @@ func (j job) request() raftsman.Request {
 		options.Repeat = &raftsman.Repeat{Interval: time.Duration(j.Every), FixedDelay: j.FixedDelay}
 		setCountRuns(options.Repeat, j.CountRuns)
 	}
+	all := append([]raftsman.Options{options}, overrides...)
 	if j.Steps != nil {
 		var workflow raftsman.Workflow
 		for _, step := range j.Steps {
 			workflow.Steps = append(workflow.Steps, raftsman.Step{Name: step.Name, Kind: step.Kind, Signal: step.Signal, AtMostOnce: step.AtMostOnce})
 		}
-		return workflow.Request(j.Payload, options)
+		return workflow.Request(j.Payload, all...)
 	}
-	return raftsman.Define[[]byte, []byte](j.Kind).Request(j.Payload, options)
+	return raftsman.Define[[]byte, []byte](j.Kind).Request(j.Payload, all...)
 }
 
 func setCountRuns(repeat *raftsman.Repeat, countRuns *bool) {
@@ -106,8 +116,7 @@ func (d *driver) call(ctx context.Context, line command) (object, error) {
 		}
 		return submitted(handle.Submission), nil
 	case "outbox_json":
-		text, err := d.client.OutboxJSON(ctx, line.Job.request())
-		return object{"json": text}, err
+		return submitInTransaction(ctx, line.Job)
 	case "submit_many":
 		var requests []raftsman.Request
 		for _, job := range line.Jobs {
@@ -150,6 +159,21 @@ func (d *driver) call(ctx context.Context, line command) (object, error) {
 	}
 	outcome, err := d.client.TerminateRun(ctx, line.RunID, line.Reason)
 	return object{"job_id": line.JobID, "outcome": outcome}, err
+}
+
+// submitInTransaction returns the row of a job. Its transaction is the response that receives the row.
+func submitInTransaction(ctx context.Context, job job) (object, error) {
+	client, err := raftsman.NewClient(raftsman.Config{Outbox: func(_ context.Context, response any, row string) error {
+		response.(object)["json"] = row
+		return nil
+	}})
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	response := object{}
+	_, err = client.SubmitRequest(ctx, job.request(raftsman.InTransaction(response)))
+	return response, err
 }
 
 func submitted(result raftsman.SubmitResult) object {

@@ -243,7 +243,7 @@ func (d *driver) work(ctx context.Context, job *raftsman.Execution, payload []by
 	}
 	if failure := job.Failure; failure != nil {
 		began["failure"] = object{"run_id": failure.RunID, "job_id": failure.JobID, "task_id": failure.TaskID, "kind": failure.Kind,
-			"cause": failure.Cause, "error": failure.Error, "outcome_unknown": failure.OutcomeUnknown}
+			"cause": failure.Cause, "error": failure.Error, "message": failure.Message, "outcome_unknown": failure.OutcomeUnknown}
 	}
 	d.emit(began)
 	var stopped <-chan struct{}
