@@ -106,11 +106,16 @@ final class Driver {
         thread.start();
     }
 
+    /** The transaction is a buffer that receives the row. */
+    private static JobClient.Builder clientBuilder() {
+        return JobClient.builder().outbox(StringBuilder.class, StringBuilder::append);
+    }
+
     private void handleCommand(Map<String, Object> line) {
         String name = Json.text(line, "do", "");
         switch (name) {
             case "client":
-                JobClient.Builder builder = JobClient.builder();
+                JobClient.Builder builder = clientBuilder();
                 client = builder.nodeGroup(Json.text(line, "group", null))
                         .identity(Json.text(line, "identity", null))
                         .build();
@@ -132,13 +137,13 @@ final class Driver {
             case "retry":
             case "run":
                 if (client == null) {
-                    client = JobClient.connect();
+                    client = clientBuilder().build();
                 }
                 start(() -> respond(line, name));
                 break;
             case "listen":
                 if (client == null) {
-                    client = JobClient.connect();
+                    client = clientBuilder().build();
                 }
                 client.listen(Json.text(line, "group", ""), this::handleFeedback);
                 break;
@@ -208,7 +213,9 @@ final class Driver {
                     response.put("reason", health.reason());
                     break;
                 case "outbox_json":
-                    response.put("json", client.outboxJson(job(Json.object(line, "job"))));
+                    StringBuilder row = new StringBuilder();
+                    client.inTransaction(row).submit(job(Json.object(line, "job")));
+                    response.put("json", row.toString());
                     break;
                 case "submit_typed":
                     response.putAll(submitTyped(TypedJobs.KINDS.get(line.get("kind")), line));
@@ -358,6 +365,10 @@ final class Driver {
                 return job.nodeGroup(value);
             case "payload_base64":
                 return job.payload(Base64.getDecoder().decode(value));
+            case "payload_bytes":
+                return job.payload("x".repeat(Integer.parseInt(value)));
+            case "debounce":
+                return job.debounce(Json.duration(spec, field));
             case "params":
                 return job.params(Json.stringMap(spec, field));
             case "priority":
@@ -556,7 +567,7 @@ final class Driver {
         }
         if (failure != null) {
             began.put("failure", Map.of("run_id", failure.runId(), "job_id", failure.jobId(), "task_id", failure.taskId(), "kind", failure.kind(),
-                    "cause", failure.cause(), "error", failure.error(), "outcome_unknown", failure.isOutcomeUnknown()));
+                    "cause", failure.cause(), "error", failure.error(), "message", failure.message(), "outcome_unknown", failure.isOutcomeUnknown()));
         }
         emit(began);
         Runnable onStop = () -> {

@@ -10,6 +10,8 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
 
@@ -33,11 +35,20 @@ public final class JobClient implements AutoCloseable {
     private final String identity;
     /** Null if the client uses the cluster. */
     private final RecordingTransport recording;
+    /** Null if the client accepts no transaction. */
+    private final Outbox<Object> outbox;
+    /** Null if every transaction must be named. */
+    private final Supplier<?> currentTransaction;
 
     private final Set<Subscription> subscriptions =
             Collections.newSetFromMap(new ConcurrentHashMap<Subscription, Boolean>());
 
     private JobClient(Builder builder) {
+        this.outbox = builder.outbox == null && builder.recording != null ? (transaction, row) -> {} : builder.outbox;
+        this.currentTransaction = builder.currentTransaction;
+        if (currentTransaction != null) {
+            requireOutbox();
+        }
         this.pipeline = new SubmitPipeline(builder.defaults, builder.middleware);
         this.payloads = new Payloads(builder.codec);
         this.access = builder.access;
@@ -81,7 +92,8 @@ public final class JobClient implements AutoCloseable {
      * Submits a job. Concurrent submits may share a request, but each has its own result.
      *
      * @param job the job to submit
-     * @return a handle whose outcome is ACCEPTED, EXISTS or REPLACED
+     * @return a handle whose outcome is ACCEPTED, EXISTS or REPLACED, or IN_OUTBOX in a
+     *     {@linkplain Builder#currentTransaction current transaction}
      * @throws InvalidRequestException if a field is invalid
      * @throws ConflictException if an active job has the same task id and the conflict policy is
      *     {@link OnConflict#REJECT}
@@ -171,6 +183,27 @@ public final class JobClient implements AutoCloseable {
     }
 
     /**
+     * Returns an object whose submits write rows to the {@linkplain Builder#outbox outbox} in a database transaction,
+     * as in {@code client.inTransaction(connection).submit(SHIP, order)}. They never contact the cluster.
+     *
+     * @param transaction the value that the outbox function receives; never null
+     * @return the submitter for that transaction
+     * @throws SettingException if the client has neither an outbox nor a recording transport
+     */
+    public TransactionSubmitter inTransaction(Object transaction) {
+        Objects.requireNonNull(transaction, "the transaction is null; pass one, or submit without inTransaction");
+        requireOutbox();
+        return new TransactionSubmitter(this, transaction);
+    }
+
+    private void requireOutbox() {
+        if (outbox == null) {
+            throw new SettingException("a submit in a transaction needs an outbox; set one with"
+                    + " JobClient.Builder.outbox, or in Spring set raftsman.client.outbox=true and call submit");
+        }
+    }
+
+    /**
      * Returns a typed job as an outbox row; see {@link #outboxJson(Job)}.
      *
      * @param <P> the payload type
@@ -197,18 +230,14 @@ public final class JobClient implements AutoCloseable {
 
     /**
      * Returns a job as a row of the table {@code raftsman_outbox}, without contacting the cluster. The job gets the
-     * defaults of a submit, and passes through the middleware, which gets an empty job id.
+     * defaults, the middleware and the checks of a submit {@linkplain #inTransaction in a transaction}.
      *
      * @param job the job
      * @return the text for the column {@code job}
      */
     public String outboxJson(Job job) {
         List<String> rows = new ArrayList<>();
-        pipeline.submitOne(job, changed -> {
-            checkSubmit(changed);
-            rows.add(changed.withDefaults(nodeGroup).toJson());
-            return toSubmittedJob(Collections.singletonMap("outcome", Outcome.ACCEPTED.name()), null);
-        });
+        writeRows(Collections.singletonList(job), row -> rows.add(row.text));
         if (rows.size() != 1) {
             throw new SettingException(
                     "the middleware passed on " + rows.size() + " jobs; an outbox row needs exactly one");
@@ -216,15 +245,67 @@ public final class JobClient implements AutoCloseable {
         return rows.get(0);
     }
 
+    void submitToOutbox(Object transaction, Collection<Job> jobs) {
+        writeRows(jobs, row -> {
+            try {
+                outbox.insert(transaction, row.text);
+            } catch (Exception e) {
+                JobClient.<RuntimeException>throwUnchanged(e);
+            }
+            if (recording != null) {
+                recording.recordRow(row.job, payloads, transaction);
+            }
+        });
+    }
+
+    /** A wrapper would bypass the caller's handler for SQLException, which is where it rolls back. */
+    @SuppressWarnings("unchecked")
+    private static <E extends Exception> void throwUnchanged(Exception error) throws E {
+        throw (E) error;
+    }
+
+    /** Checks all jobs before it writes the first row. */
+    private void writeRows(Collection<Job> jobs, Consumer<OutboxRow> writer) {
+        pipeline.submit(jobs, changed -> {
+            List<OutboxRow> rows = new ArrayList<>();
+            for (Job job : changed) {
+                checkSubmit(job);
+                rows.add(new OutboxRow(job.withDefaults(nodeGroup)));
+            }
+            rows.forEach(writer);
+            return new ArrayList<>(Collections.nCopies(rows.size(), SubmittedJob.acceptedRow()));
+        });
+    }
+
+    /** Returns the transaction that an ordinary submit belongs to, or null if the submit is direct. */
+    private Object transactionOfSubmit(String requestId) {
+        Object transaction = currentTransaction == null ? null : currentTransaction.get();
+        if (transaction != null && requestId != null) {
+            throw InvalidRequestException.ofField(
+                    "request_id",
+                    "is not allowed in a transaction",
+                    "an outbox row has no idempotency key, because each committed row is submitted once; remove the"
+                            + " request id, or submit outside the transaction");
+        }
+        return transaction;
+    }
+
     Job withKindDefaults(Job job) {
         return pipeline.withDefaults(job);
     }
 
     <R> TypedHandle<R> typed(JobDefinition<?, R> definition, SubmittedJob job) {
-        return new TypedHandle<>(this, job.jobId(), job.outcome(), definition, payloads);
+        return job.outcome() == Outcome.IN_OUTBOX
+                ? new TypedHandle<>(definition, payloads)
+                : new TypedHandle<>(this, job.jobId(), job.outcome(), definition, payloads);
     }
 
     private SubmittedJob submitOne(Job job, String requestId) {
+        Object transaction = transactionOfSubmit(requestId);
+        if (transaction != null) {
+            submitToOutbox(transaction, Collections.singletonList(job));
+            return SubmittedJob.inOutbox();
+        }
         return pipeline.submitOne(job, changed -> send(changed, requestId));
     }
 
@@ -276,7 +357,7 @@ public final class JobClient implements AutoCloseable {
      * @throws RaftsmanException if the first request fails as a whole
      */
     public List<SubmittedJob> submitAll(Collection<Job> jobs) {
-        return submitAll(jobs, OrderedIds.next());
+        return submitAll(jobs, null);
     }
 
     /**
@@ -290,7 +371,13 @@ public final class JobClient implements AutoCloseable {
      * @throws RaftsmanException if the first request fails as a whole
      */
     public List<SubmittedJob> submitAll(Collection<Job> jobs, String requestId) {
-        return pipeline.submit(jobs, changed -> sendAll(changed, requestId != null ? requestId : OrderedIds.next()));
+        Object transaction = transactionOfSubmit(requestId);
+        if (transaction != null) {
+            submitToOutbox(transaction, jobs);
+            return new ArrayList<>(Collections.nCopies(jobs.size(), SubmittedJob.inOutbox()));
+        }
+        String key = requestId != null ? requestId : OrderedIds.next();
+        return pipeline.submit(jobs, changed -> sendAll(changed, key));
     }
 
     private List<SubmittedJob> sendAll(List<Job> jobs, String requestId) {
@@ -590,6 +677,8 @@ public final class JobClient implements AutoCloseable {
         private final List<JobMiddleware> middleware = new ArrayList<>();
         private JsonCodec codec;
         private RecordingTransport recording;
+        private Outbox<Object> outbox;
+        private Supplier<?> currentTransaction;
         private Access access = Access.fromEnvironment();
         private Duration requestTimeout = Duration.ofSeconds(30);
         private String nodeGroup;
@@ -627,6 +716,43 @@ public final class JobClient implements AutoCloseable {
          */
         public Builder transport(RecordingTransport recording) {
             this.recording = recording;
+            return this;
+        }
+
+        /**
+         * Sets the function through which a submit {@linkplain JobClient#inTransaction in a transaction} inserts its
+         * rows. Middleware sees such a job as ACCEPTED, with an empty job id. Default: none.
+         *
+         * @param <T> the type of the application's transactions
+         * @param transactionType that type, such as {@code Connection.class}
+         * @param outbox the function that inserts one row
+         * @return this builder
+         */
+        public <T> Builder outbox(Class<T> transactionType, Outbox<? super T> outbox) {
+            Objects.requireNonNull(transactionType, "transactionType");
+            Objects.requireNonNull(outbox, "outbox");
+            this.outbox = (transaction, row) -> {
+                if (!transactionType.isInstance(transaction)) {
+                    throw new SettingException(
+                            "the transaction is a " + transaction.getClass().getName()
+                                    + "; pass the type that the outbox takes, " + transactionType.getName());
+                }
+                outbox.insert(transactionType.cast(transaction), row);
+            };
+            return this;
+        }
+
+        /**
+         * Makes every {@code submit} and {@code submitAll} use the {@linkplain #outbox outbox} while the calling thread
+         * is in a transaction, for a framework that binds transactions to threads. Such a submit rejects an idempotency
+         * key. Its handle has the outcome {@link Outcome#IN_OUTBOX}, and whatever needs the cluster, including the job
+         * id, fails with the reason {@code IN_OUTBOX}. Default: only {@link JobClient#inTransaction} uses the outbox.
+         *
+         * @param currentTransaction returns the thread's transaction, or null for a direct submit
+         * @return this builder
+         */
+        public Builder currentTransaction(Supplier<?> currentTransaction) {
+            this.currentTransaction = Objects.requireNonNull(currentTransaction, "currentTransaction");
             return this;
         }
 

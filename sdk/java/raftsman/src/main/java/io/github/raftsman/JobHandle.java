@@ -19,6 +19,7 @@ public class JobHandle {
     /** Extra time for the response, beyond the caller's timeout. */
     private static final Duration RESPONSE_MARGIN = Duration.ofSeconds(1);
 
+    /** Null for a job in the outbox. */
     private final JobClient client;
     /** The job's path in the HTTP API. */
     private final String path;
@@ -29,6 +30,24 @@ public class JobHandle {
         this.client = client;
         this.path = path;
         this.jobId = jobId;
+    }
+
+    /** Creates the handle of a job in the outbox. Without a job id, {@link #jobId} fails like every other call. */
+    JobHandle(String jobId) {
+        this(null, "a job in the outbox", jobId);
+    }
+
+    private JobClient client() {
+        requireInCluster();
+        return client;
+    }
+
+    final void requireInCluster() {
+        if (client == null) {
+            String text = "the job was submitted in a transaction, so it does not exist before the commit and has no"
+                    + " handle; give it a task id and use JobClient.task later, or submit it outside the transaction";
+            throw new RaftsmanException("IN_OUTBOX", text, false, false, null);
+        }
     }
 
     static JobHandle ofId(JobClient client, String jobId) {
@@ -72,7 +91,7 @@ public class JobHandle {
      * @throws JobTimeoutException if the job does not finish in time; the job itself is not affected
      */
     public JobResult result(Duration timeout) {
-        return awaitResult(client, jobId(), timeout);
+        return awaitResult(client(), jobId(), timeout);
     }
 
     /** Waits for the job or run with this id. */
@@ -112,7 +131,7 @@ public class JobHandle {
      * @throws NotFoundException if the job does not exist
      */
     public JobStatus status() {
-        return new JobStatus(Json.object(client.api().get(path), "job"));
+        return new JobStatus(Json.object(client().api().get(path), "job"));
     }
 
     /**
@@ -136,7 +155,7 @@ public class JobHandle {
 
     private LogPage readLogs(String query) {
         return new LogPage(
-                client.api().get("/v1/jobs/" + Ids.encodePathSegment(jobId()) + "/logs?page_size=1000" + query));
+                client().api().get("/v1/jobs/" + Ids.encodePathSegment(jobId()) + "/logs?page_size=1000" + query));
     }
 
     /**
@@ -166,7 +185,7 @@ public class JobHandle {
      */
     public Outcome terminate(String reason) {
         JobStatus current = status();
-        return current.runId().isEmpty() ? Outcome.NOT_EXECUTING : client.terminate(current.runId(), reason);
+        return current.runId().isEmpty() ? Outcome.NOT_EXECUTING : client().terminate(current.runId(), reason);
     }
 
     /**
@@ -210,7 +229,7 @@ public class JobHandle {
     public Outcome trigger(RunOverrides overrides, String reason) {
         Map<String, Object> body = reasonBody(reason);
         body.put("overrides", overrides.json());
-        return client.api().operation("POST", path + "/trigger", body);
+        return client().api().operation("POST", path + "/trigger", body);
     }
 
     /**
@@ -226,11 +245,11 @@ public class JobHandle {
         if (overrides != null) {
             body.put("overrides", overrides.json());
         }
-        String runId = Json.text(client.api().post(path + "/trigger", body), "run_id", "");
+        String runId = Json.text(client().api().post(path + "/trigger", body), "run_id", "");
         if (runId.isEmpty()) {
             throw new NotFoundException("JOB_NOT_FOUND", "there is no job at " + path, false, false, null);
         }
-        return client.run(runId);
+        return client().run(runId);
     }
 
     /**
@@ -254,7 +273,7 @@ public class JobHandle {
     public Outcome retry(RetryOptions options, String reason) {
         Map<String, Object> body = reasonBody(reason);
         body.putAll(options.json());
-        return client.api().operation("POST", path + "/retry", body);
+        return client().api().operation("POST", path + "/retry", body);
     }
 
     /**
@@ -288,7 +307,7 @@ public class JobHandle {
     public DismissOutcome dismiss(String reason) {
         Map<String, Object> body = reasonBody(reason);
         body.put("include_failed", true);
-        return client.api()
+        return client().api()
                 .operation("POST", path + "/dismiss", body, DismissOutcome.NOT_FOUND, DismissOutcome.UNKNOWN);
     }
 
@@ -322,7 +341,7 @@ public class JobHandle {
      * @return the run's handle
      */
     public RunHandle latestRun() {
-        return new RunHandle(client, path, null);
+        return new RunHandle(client(), path, null);
     }
 
     /**
@@ -332,7 +351,7 @@ public class JobHandle {
      * @return the backfill's job id and size
      */
     public BackfillResult backfill(Backfill backfill) {
-        return new BackfillResult(client.api().post(path + "/backfill", backfill.json()));
+        return new BackfillResult(client().api().post(path + "/backfill", backfill.json()));
     }
 
     /**
@@ -341,7 +360,7 @@ public class JobHandle {
      * @return DELETED, EXECUTING or NOT_FOUND
      */
     public Outcome delete() {
-        return client.api().operation("DELETE", path, null);
+        return client().api().operation("DELETE", path, null);
     }
 
     /**
@@ -355,11 +374,11 @@ public class JobHandle {
     public Outcome update(Job changes, String reason) {
         Map<String, Object> body = reasonBody(reason);
         body.put("job", changes.json());
-        return client.api().operation("POST", path + "/update", body);
+        return client().api().operation("POST", path + "/update", body);
     }
 
     private Outcome operation(String suffix, String reason) {
-        return client.api().operation("POST", path + suffix, reasonBody(reason));
+        return client().api().operation("POST", path + suffix, reasonBody(reason));
     }
 
     static Map<String, Object> reasonBody(String reason) {

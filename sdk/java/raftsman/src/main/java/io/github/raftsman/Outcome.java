@@ -54,5 +54,7 @@ public enum Outcome {
     /** The job's revision differs from the expected revision. */
     REVISION_CONFLICT,
     /** An outcome that this version of the SDK does not recognize. */
-    UNKNOWN
+    UNKNOWN,
+    /** The job is a row of the outbox. The cluster submits it after the transaction has committed. */
+    IN_OUTBOX
 }

@@ -16,26 +16,27 @@ import java.util.stream.Collectors;
  * assertEquals(List.of(order), transport.payloads(SHIP));
  * }</pre>
  *
- * <p>The client applies its defaults, middleware, encoding and checks as usual. The transport also checks names, the
- * payload's size and the retries, but not the other rules of the cluster, such as cron syntax or unique task ids. Every
- * call other than a submit fails at once with the reason {@code UNSUPPORTED}. The transport is thread-safe.
+ * <p>The client applies its defaults, middleware, encoding and checks as usual. The transport also checks names,
+ * sizes and ranges, but not the other rules of the cluster, such as cron syntax or unique task ids. Every call other
+ * than a submit fails at once with the reason {@code UNSUPPORTED}. The transport is thread-safe.
+ *
+ * <p>A job that is submitted in a transaction is recorded once the client's {@link Outbox}, if it has one, has inserted
+ * its row. A rollback does not remove it.
  */
 public final class RecordingTransport {
-    private static final int NAME_MAX = 64;
-    private static final int PAYLOAD_BYTES_MAX = 1 << 20;
-    private static final int RETRIES_MAX = 10_000;
-
     private final List<Submit> submits = new ArrayList<>();
     private long lastJobNumber;
 
-    /** A job, and the codec of the client that submitted it. */
+    /** A job, the codec of the client that submitted it, and its transaction or null. */
     private static final class Submit {
         final Job job;
         final Payloads payloads;
+        final Object transaction;
 
-        Submit(Job job, Payloads payloads) {
+        Submit(Job job, Payloads payloads, Object transaction) {
             this.job = job;
             this.payloads = payloads;
+            this.transaction = transaction;
         }
     }
 
@@ -69,74 +70,71 @@ public final class RecordingTransport {
         return values;
     }
 
+    /**
+     * Returns the transaction in which a job was submitted.
+     *
+     * @param job an element of {@link #jobs}
+     * @return the transaction, or null for a direct submit
+     * @throws IllegalArgumentException if the job is not such an element
+     */
+    @SuppressWarnings("ReferenceEquality") // Equal jobs can have different transactions.
+    public synchronized Object transactionOf(Job job) {
+        for (Submit submit : submits) {
+            if (submit.job == job) {
+                return submit.transaction;
+            }
+        }
+        throw new IllegalArgumentException("the job was not recorded; pass an element of jobs()");
+    }
+
     /** Removes the recorded jobs, for example between two tests. */
     public synchronized void clear() {
         submits.clear();
     }
 
+    synchronized void recordRow(Job job, Payloads payloads, Object transaction) {
+        submits.add(new Submit(Job.ofJson(job.json()), payloads, transaction));
+    }
+
     /** Returns the cluster's response to a job or a batch. */
     synchronized Map<String, Object> submit(Map<String, Object> body, Payloads payloads) {
         if (!body.containsKey("jobs")) {
-            Map<String, Object> result = record(Job.ofJson(body), payloads);
-            if (result.containsKey("refusal")) {
-                throw ErrorMapper.fromRejection(Json.object(result, "refusal"));
-            }
-            return result;
+            return record(Job.ofJson(body), payloads);
         }
         List<Map<String, Object>> results = new ArrayList<>();
-        Json.objects(body, "jobs").forEach(job -> results.add(record(Job.ofJson(job), payloads)));
+        for (Map<String, Object> job : Json.objects(body, "jobs")) {
+            try {
+                results.add(record(Job.ofJson(job), payloads));
+            } catch (InvalidRequestException e) {
+                results.add(Collections.singletonMap("refusal", rejection(e)));
+            }
+        }
         return Collections.singletonMap("results", results);
     }
 
     private Map<String, Object> record(Job job, Payloads payloads) {
+        JobChecks.requireValid(job);
+        submits.add(new Submit(job, payloads, null));
         Map<String, Object> result = new LinkedHashMap<>();
-        List<Map<String, Object>> violations = violations(job);
-        if (!violations.isEmpty()) {
-            Map<String, Object> refusal = new LinkedHashMap<>();
-            refusal.put("reason", "INVALID_ARGUMENT");
-            refusal.put("message", "the job is invalid");
-            refusal.put("violations", violations);
-            result.put("refusal", refusal);
-            return result;
-        }
-        submits.add(new Submit(job, payloads));
         result.put("outcome", Outcome.ACCEPTED.name());
         result.put("job_id", ++lastJobNumber + ".0");
         result.put("revision", 1);
         return result;
     }
 
-    private static List<Map<String, Object>> violations(Job job) {
+    private static Map<String, Object> rejection(InvalidRequestException error) {
         List<Map<String, Object>> violations = new ArrayList<>();
-        checkName(violations, "task_id", job.taskId(), Ids.CALLER_ID_MAX);
-        checkName(violations, "node_group", job.nodeGroup(), NAME_MAX);
-        if (Json.objects(job.json(), "steps").isEmpty()) {
-            checkName(violations, "kind", job.kind(), NAME_MAX);
-        }
-        int bytes = job.payload().length;
-        if (bytes > PAYLOAD_BYTES_MAX) {
-            violations.add(
-                    violation("payload", "has " + bytes + " bytes; at most " + PAYLOAD_BYTES_MAX + " are allowed"));
-        }
-        long retries = Json.number(Json.object(job.json(), "retry"), "retries_max", 0);
-        if (retries < 0 || retries > RETRIES_MAX) {
-            violations.add(violation("retry.retries_max", "is " + retries + "; use 0 to " + RETRIES_MAX));
-        }
-        return violations;
-    }
-
-    private static void checkName(List<Map<String, Object>> violations, String field, String name, int max) {
-        int length = name == null ? 0 : name.codePointCount(0, name.length());
-        if (length == 0 || length > max || name.chars().anyMatch(Character::isISOControl)) {
-            violations.add(violation(field, "has " + length + " characters; use 1 to " + max + " printable ones"));
-        }
-    }
-
-    private static Map<String, Object> violation(String field, String problem) {
-        Map<String, Object> violation = new LinkedHashMap<>();
-        violation.put("field", field);
-        violation.put("problem", problem);
-        return violation;
+        error.fieldViolations().forEach((field, problem) -> {
+            Map<String, Object> violation = new LinkedHashMap<>();
+            violation.put("field", field);
+            violation.put("problem", problem);
+            violations.add(violation);
+        });
+        Map<String, Object> rejection = new LinkedHashMap<>();
+        rejection.put("reason", error.reason());
+        rejection.put("message", "the job is invalid");
+        rejection.put("violations", violations);
+        return rejection;
     }
 
     static RaftsmanException unsupported(String call) {

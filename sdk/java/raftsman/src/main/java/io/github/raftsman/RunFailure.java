@@ -83,12 +83,21 @@ public final class RunFailure {
     }
 
     /**
-     * Returns the run's error.
+     * Returns the run's error, including its stack.
      *
-     * @return the message, which may be empty
+     * @return the text, which may be empty
      */
     public String error() {
         return Json.text(json, "error", "");
+    }
+
+    /**
+     * Returns the run's error in one line, without its stack.
+     *
+     * @return a text such as {@code java.io.IOException: bad address}, or an empty one if the cluster sent none
+     */
+    public String message() {
+        return Json.text(json, "message", "");
     }
 
     /**

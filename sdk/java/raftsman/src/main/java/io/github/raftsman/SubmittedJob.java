@@ -21,10 +21,34 @@ public final class SubmittedJob extends JobHandle {
         this.rejection = rejection;
     }
 
+    private SubmittedJob(String jobId, Outcome outcome) {
+        super(jobId);
+        this.outcome = outcome;
+        this.revision = 0;
+        this.isUnchanged = false;
+        this.rejection = null;
+    }
+
+    /** Returns what the caller gets for an outbox row. */
+    static SubmittedJob inOutbox() {
+        return new SubmittedJob(null, Outcome.IN_OUTBOX);
+    }
+
+    /** Returns what middleware gets for an outbox row. It has an empty job id, so that logging it does not fail. */
+    static SubmittedJob acceptedRow() {
+        return new SubmittedJob("", Outcome.ACCEPTED);
+    }
+
+    private void requireResponse() {
+        if (outcome == Outcome.IN_OUTBOX) {
+            requireInCluster();
+        }
+    }
+
     /**
      * Returns the outcome of the submission.
      *
-     * @return ACCEPTED, EXISTS or REPLACED; for a job in a batch, also REFUSED
+     * @return ACCEPTED, EXISTS, REPLACED or IN_OUTBOX; for a job in a batch, also REFUSED
      */
     public Outcome outcome() {
         return outcome;
@@ -36,6 +60,7 @@ public final class SubmittedJob extends JobHandle {
      * @return false if a job with this task id was already active
      */
     public boolean isCreated() {
+        requireResponse();
         return outcome == Outcome.ACCEPTED;
     }
 
@@ -45,6 +70,7 @@ public final class SubmittedJob extends JobHandle {
      * @return 1 for a new job
      */
     public long revision() {
+        requireResponse();
         return revision;
     }
 
@@ -54,6 +80,7 @@ public final class SubmittedJob extends JobHandle {
      * @return false unless the outcome is REPLACED
      */
     public boolean isUnchanged() {
+        requireResponse();
         return isUnchanged;
     }
 

@@ -19,10 +19,18 @@ public final class TypedHandle<R> extends JobHandle {
         this.payloads = payloads;
     }
 
+    /** Creates the handle of a job in the outbox. */
+    TypedHandle(JobDefinition<?, R> definition, Payloads payloads) {
+        super(null);
+        this.outcome = Outcome.IN_OUTBOX;
+        this.definition = definition;
+        this.payloads = payloads;
+    }
+
     /**
      * Returns the outcome of the submit.
      *
-     * @return ACCEPTED, EXISTS or REPLACED, or UNKNOWN for a handle that was created from a job id
+     * @return ACCEPTED, EXISTS, REPLACED or IN_OUTBOX, or UNKNOWN for a handle that was created from a job id
      */
     public Outcome outcome() {
         return outcome;
@@ -34,6 +42,7 @@ public final class TypedHandle<R> extends JobHandle {
      * @return false if a job with this task id was already active
      */
     public boolean isCreated() {
+        requireInCluster();
         return outcome == Outcome.ACCEPTED;
     }
 

@@ -25,7 +25,7 @@ public final class JsonReader {
     public static final class Verbatim {
         public final String json;
 
-        Verbatim(String json) {
+        public Verbatim(String json) {
             this.json = json;
         }
 

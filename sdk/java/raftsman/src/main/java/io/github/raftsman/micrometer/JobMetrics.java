@@ -60,7 +60,8 @@ public final class JobMetrics implements JobMiddleware {
         List<SubmittedJob> submitted;
         try {
             submitted = next.apply(jobs);
-        } catch (RuntimeException e) {
+        } catch (Exception e) {
+            // The insert into an outbox can throw a checked exception.
             jobs.forEach(job -> countSubmit(job, "error"));
             throw e;
         }

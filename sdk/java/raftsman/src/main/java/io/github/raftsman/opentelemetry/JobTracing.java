@@ -71,7 +71,8 @@ public final class JobTracing implements JobMiddleware {
                 traced.add(isUnchanged ? job : job.trace(headers.get("traceparent"), headers.get("tracestate")));
             }
             return next.apply(traced);
-        } catch (RuntimeException e) {
+        } catch (Exception e) {
+            // The insert into an outbox can throw a checked exception.
             span.recordException(e).setStatus(StatusCode.ERROR);
             throw e;
         } finally {
