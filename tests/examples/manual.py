@@ -31,6 +31,7 @@ _BLOCKS = [
 _PACKAGES = [
     *("io.github.raftsman", "io.github.raftsman.spring", "java.time", "java.util"),
     *(f"org.springframework.{name}" for name in ("context.annotation", "jdbc.core", "stereotype")),
+    "org.springframework.beans.factory.annotation",
     "org.springframework.transaction.annotation",
 ]
 _ORDERS = 50
@@ -106,6 +107,7 @@ def start(cluster: RealCluster, class_path: str, log: Path) -> subprocess.Popen[
         "--spring.main.web-application-type=none",
         f"--spring.datasource.url=jdbc:postgresql://{os.environ['PGHOST']}:{os.environ['PGPORT']}/manual",
         f"--spring.datasource.username={os.environ['PGUSER']}",
+        "--raftsman.client.outbox=true",
         f"--raftsman.tasktracker.node-group={_GROUP}",
         # Held jobs must leave connections for the orders, and must start while the orders are still being placed.
         "--raftsman.tasktracker.concurrency=4",

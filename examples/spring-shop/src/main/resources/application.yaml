@@ -1,5 +1,6 @@
 # SPRING_DATASOURCE_URL names the database, and the RAFTSMAN_* variables name the cluster.
 # Without a profile, one process serves HTTP and runs jobs.
+raftsman.client.outbox: true
 raftsman.tasktracker:
   node-group: spring-shop
   concurrency: 4

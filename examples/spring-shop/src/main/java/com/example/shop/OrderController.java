@@ -1,5 +1,6 @@
 package com.example.shop;
 
+import io.github.raftsman.JobClient;
 import org.springframework.http.HttpStatus;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.transaction.annotation.Transactional;
@@ -13,13 +14,13 @@ import org.springframework.web.server.ResponseStatusException;
 @RestController
 class OrderController {
     private final JdbcClient database;
-    private final Outbox outbox;
+    private final JobClient jobs;
 
     record PlacedOrder(long id) {}
 
-    OrderController(JdbcClient database, Outbox outbox) {
+    OrderController(JdbcClient database, JobClient jobs) {
         this.database = database;
-        this.outbox = outbox;
+        this.jobs = jobs;
     }
 
     /** Stores the order and its job in one transaction, so that either both exist or neither does. */
@@ -34,7 +35,7 @@ class OrderController {
                 .params(sku, quantity)
                 .query(Long.class)
                 .single();
-        outbox.add(OrderJobs.FULFIL, new OrderJobs.FulfilOrder(id));
+        jobs.submit(OrderJobs.FULFIL, new OrderJobs.FulfilOrder(id));
         // Stock is reserved last, because all orders of a product wait for the lock on its row.
         int reserved = database.sql("update shop_product set stock = stock - ? where sku = ? and stock >= ?")
                 .params(quantity, sku, quantity)

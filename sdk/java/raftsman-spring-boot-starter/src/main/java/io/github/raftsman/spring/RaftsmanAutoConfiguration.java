@@ -33,7 +33,7 @@ import org.springframework.core.env.Environment;
 /** Creates the Raftsman beans. A {@link JobClient} or {@link TaskTracker} bean of the application takes precedence. */
 @AutoConfiguration
 @EnableConfigurationProperties(RaftsmanProperties.class)
-@Import({ObservabilityConfiguration.class, RunnerPostProcessor.class})
+@Import({ObservabilityConfiguration.class, OutboxSetting.class, RunnerPostProcessor.class})
 public class RaftsmanAutoConfiguration implements BeanFactoryAware {
     private ConfigurableListableBeanFactory beanFactory;
     private RunnerBeans runners;
@@ -75,6 +75,9 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
         JobClient.Builder builder = JobClient.builder().codec(ApplicationCodec.in(beanFactory));
         runners().addDefaultsTo(builder, properties.tasktracker().nodeGroup());
         beanFactory.getBeanProvider(JobMiddleware.class).orderedStream().forEach(builder::middleware);
+        if (OutboxSetting.isOnIn(beanFactory)) {
+            JdbcOutbox.addTo(builder, beanFactory);
+        }
         return builder.access(properties.access())
                 .transport(beanFactory.getBeanProvider(RecordingTransport.class).getIfAvailable())
                 .nodeGroup(client.nodeGroup())
