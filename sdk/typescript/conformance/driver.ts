@@ -23,7 +23,7 @@ import { submitExamples } from "./examples.js";
 import { PLACES } from "./places.js";
 import { addSchedule, serveTypedJobs, typedJob } from "./typed.js";
 
-const client = new JobClient();
+const client = new JobClient({ outbox: async (rows: string[], row) => rows.push(row) });
 const shutdown = new AbortController();
 /** The receivers of commands for running jobs and feedback handlers, by execution id or run id. */
 const inboxes = new Map<string, (command: Command) => void>();
@@ -65,6 +65,7 @@ function toArguments(job: Command) {
     atMostOnce: job.at_most_once,
     failureHandler: job.failure_handler,
     reclaimsMax: job.reclaims_max,
+    debounce: job.debounce,
     steps: job.steps?.map(({ name, kind, signal, at_most_once }: Command) =>
       step(name, kind ? rawJob(kind) : null, { signal, atMostOnce: at_most_once }),
     ),
@@ -74,7 +75,8 @@ function toArguments(job: Command) {
     onConflict: job.on_conflict,
     trace: job.traceparent && { traceparent: job.traceparent },
   };
-  return [rawJob(job.kind ?? "workflow"), Buffer.from(job.payload_base64 ?? "", "base64"), options] as const;
+  const payload = job.payload_bytes ? Buffer.alloc(job.payload_bytes, "x") : Buffer.from(job.payload_base64 ?? "", "base64");
+  return [rawJob(job.kind ?? "workflow"), payload, options] as const;
 }
 
 function submitted(job: Pick<SubmittedJob, "id" | "outcome"> | Error): object {
@@ -110,7 +112,12 @@ const calls: Record<string, (command: Command) => Promise<object>> = {
     const prepared = jobs.map((job: Command) => prepareJob(...toArguments(job)));
     return { jobs: (await client.submitMany(prepared, { requestTimeout: timeout })).map(submitted) };
   },
-  outbox_json: async ({ job }) => ({ json: await client.outboxJson(...toArguments(job)) }),
+  async outbox_json({ job }) {
+    const [definition, payload, options] = toArguments(job);
+    const transaction: string[] = [];
+    await client.submit(definition, payload, { ...options, transaction });
+    return { json: transaction[0] };
+  },
   async submit_examples({ node_group }) {
     await submitExamples(client, node_group);
     return {};

@@ -18,6 +18,7 @@ export type { Feedback, FeedbackHandler, Listener, ListenOptions } from "./clien
 export type { BreakerStatus, GateDetails, GateKeyStatus, GateStatus, Gates, KeyLimits } from "./client/gates.js";
 export type { GroupCounts, GroupInfo, NodeGroup, WorkerInfo } from "./client/groups.js";
 export type { JobChanges, JobHandle, OperationOptions, RunOption, WaitOptions } from "./client/handle.js";
+export type { TransactionOptions } from "./client/outbox.js";
 export type {
   Cause,
   Checkpoint,

@@ -11,7 +11,7 @@ import { defineJob, JobClient, type JobContext } from "raftsman";
 import { Handle, HandleFallback, RaftsmanHealthIndicator, RaftsmanModule, RaftsmanWorkers, Schedule } from "raftsman/nestjs";
 import { RecordingTransport } from "raftsman/testing";
 import { bootstrap } from "./nestjs/app.js";
-import { Database, Mailer } from "./nestjs/database.js";
+import { Database, Mailer, ServicesModule } from "./nestjs/database.js";
 import { welcome } from "./nestjs/mail.js";
 import { testUndeliverableMail } from "./nestjs/spec.js";
 import { Users } from "./nestjs/users.js";
@@ -42,11 +42,26 @@ it("the guide's application runs an outbox row and a failure handler, and regist
     await until(() => sent.includes("ann"));
 
     await client.submit(welcome, { to: "nobody" }, { retries: 0 });
-    await until(() => statements.some(([, [error, to]]) => to === "nobody" && String(error).includes("no such mailbox")));
+    const update = () => statements.find(([, [, to]]) => to === "nobody");
+    await until(update);
+    assert.match(String(update()?.[1][0]), /^AssertionError.*no such mailbox$/);
     await until(() => client.task("nightly-purge", { nodeGroup: "mail" }).catch(() => false));
   } finally {
     await app.close();
   }
+});
+
+it("the outbox can come from other providers, and a recorded job shows its transaction", async () => {
+  const transport = new RecordingTransport();
+  const raftsman = RaftsmanModule.forRootAsync({
+    imports: [ServicesModule],
+    inject: [Database],
+    useFactory: (db: Database) => ({ outbox: (name: string, row) => db.query(name, [JSON.parse(row).kind]), client: { transport } }),
+  });
+  const app = await Test.createTestingModule({ imports: [raftsman], providers: [Tasks] }).compile();
+  await app.get(JobClient).submit(task, "a", { transaction: "first" });
+  assert.deepEqual([app.get(Database).statements, transport.jobs[0]?.transaction], [[["first", ["task"]]], "first"]);
+  assert.equal((await transport.run(app.get(RaftsmanWorkers)))[0]?.result, "a");
 });
 
 it("an application listens while the cluster is down, and is live but not ready", async () => {

@@ -117,6 +117,7 @@ export function unknownOptionHint(field: string, known: readonly string[]): stri
   if (equivalent) return `it belongs to BullMQ; ${equivalent}`;
   const [, advice] = SPELLINGS.find(([option, , spellings]) => known.includes(option) && spellings.split(" ").includes(name)) ?? [];
   if (advice) return `use ${advice}`;
+  if (field === "transaction") return "pass it to submit or submitMany";
   if (["resultttl", "failurettl"].includes(name)) return RETENTION;
   return known.length <= LISTED_MAX ? `the options are ${known.join(", ")}` : "the API reference lists the options";
 }

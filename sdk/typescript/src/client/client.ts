@@ -4,7 +4,7 @@ import { checkDefinition, checkHandler, isDefinition, JOB_CHECKS } from "../chec
 import * as is from "../checks/values.js";
 import { type AnyJobDefinition, defineJob, type JobDefinition, type PayloadArguments } from "../definition.js";
 import { CONNECTION_CHECKS, type ConnectionOptions } from "../http/access.js";
-import { path } from "../http/json.js";
+import { type Fields, path } from "../http/json.js";
 import { type Caller, Transport } from "../http/transport.js";
 import { Log, type Logger } from "../logger.js";
 import type { SubmitMiddleware, SubmitResult } from "../middleware.js";
@@ -16,19 +16,25 @@ import { type FeedbackHandler, Listener, type ListenOptions } from "./feedback.j
 import { Gates } from "./gates.js";
 import { type GroupInfo, listGroups, NodeGroup } from "./groups.js";
 import { JobHandle } from "./handle.js";
+import { hasTransaction, Outbox, TRANSACTION_CHECKS, type TransactionOptions } from "./outbox.js";
 import { type JobInfo, type JobState, type Page, withProgress } from "./records.js";
 import { Registrations } from "./registrations.js";
 import { Schedules } from "./schedules.js";
 import { type PreparedJob, Submitter } from "./submit.js";
 
 /** The settings of a {@link JobClient}. */
-export interface ClientOptions extends ConnectionOptions {
+export interface ClientOptions<Transaction = unknown> extends ConnectionOptions {
   /** The default node group of submitted jobs. Defaults to `default`. */
   nodeGroup?: string;
   /** The time limit of each request, including its retries on other JobTrackers. Defaults to 30 seconds. */
   requestTimeout?: Duration;
   /** Wraps every submit. The first one is outermost. */
   middleware?: readonly SubmitMiddleware[];
+  /**
+   * Inserts `row` into the column `job` of the table `raftsman_outbox`, for a submit that has a `transaction`. An error reaches the
+   * caller of that submit unchanged.
+   */
+  outbox?(this: void, transaction: Transaction, row: string): PromiseLike<unknown>;
   /** Receives the cluster's warnings and the failures of feedback listeners. Defaults to `console`. */
   logger?: Logger;
   /** A `RecordingTransport` of `raftsman/testing`, which replaces the cluster in tests. */
@@ -39,10 +45,15 @@ export interface ClientOptions extends ConnectionOptions {
 export interface ClientTransport {
   /** @internal */
   connect(): Caller;
+  /** @internal */
+  recordRow(job: Fields, transaction: unknown): void;
 }
 
 /** The options of a job and of the call that submits it. */
 export interface SubmitOptions extends JobOptions, ChangeOptions {}
+
+/** Keeps options with a transaction from matching the signature of a direct submit. */
+type Direct<Options> = Options & { transaction?: never };
 
 /** A handle with the outcome of the submit that returned it. */
 export type SubmittedJob<Input = unknown, Result = unknown> = JobHandle<Input, Result> & Omit<SubmitResult, "jobId">;
@@ -69,11 +80,14 @@ const CLIENT_CHECKS: is.Checks<ClientOptions> = {
   nodeGroup: is.string,
   requestTimeout: is.timeLimit,
   middleware: is.listOf(is.callable),
+  outbox: is.callable,
   logger: is.logger,
   transport: is.satisfying("a RecordingTransport", (value) => is.hasMethods(value, "connect")),
 };
 
 const SUBMIT_CHECKS: is.Checks<SubmitOptions> = { ...JOB_CHECKS, ...CHANGE_CHECKS };
+
+const ROW_CHECKS: is.Checks<JobOptions & TransactionOptions> = { ...JOB_CHECKS, ...TRANSACTION_CHECKS };
 
 const FILTER_CHECKS: is.Checks<JobFilter> = {
   nodeGroup: is.string,
@@ -117,19 +131,21 @@ const UNTYPED: AnyJobDefinition = defineJob("the job");
  *
  * A call is retried on the next JobTracker until one responds. Retries are idempotent, so a call takes effect at most once.
  */
-export class JobClient {
+export class JobClient<Transaction = unknown> {
   /** The default node group of submitted jobs. */
   readonly nodeGroup: string;
   readonly #api: Api;
   readonly #submitter: Submitter;
+  readonly #outbox: Outbox;
   readonly #log: Log;
   readonly #listeners = new Set<Listener>();
 
-  constructor(options: ClientOptions = {}) {
+  constructor(options: ClientOptions<Transaction> = {}) {
     is.checkOptions(options, CLIENT_CHECKS);
     this.nodeGroup = options.nodeGroup ?? "default";
     this.#api = new Api(options.transport?.connect() ?? new Transport(options), milliseconds(options.requestTimeout ?? "30s"));
     this.#submitter = new Submitter(this.#api, this.nodeGroup, [...(options.middleware ?? [])]);
+    this.#outbox = new Outbox(this.#submitter, options.outbox, options.transport);
     this.#log = new Log(options.logger);
   }
 
@@ -143,34 +159,50 @@ export class JobClient {
     return new Schedules(this, this.#api, this.#submitter);
   }
 
-  /** Submits a job. Its options override the defaults of the definition. */
-  async submit<Payload, Result, Input>(
+  /**
+   * Inserts the job as a row through the `outbox` setting, without contacting the cluster, which submits the job once the transaction
+   * has committed. Middleware runs before the insert, and gets an empty job id.
+   */
+  submit<Payload, Result, Input>(
     definition: JobDefinition<Payload, Result, Input>,
-    ...[payload, given = {}]: PayloadArguments<NoInfer<Input>, SubmitOptions>
-  ): Promise<SubmittedJob<Input, Result>> {
+    payload: NoInfer<Input>,
+    options: JobOptions & TransactionOptions<Transaction>,
+  ): Promise<void>;
+  /** Submits a job. Its options override the defaults of the definition. */
+  submit<Payload, Result, Input>(
+    definition: JobDefinition<Payload, Result, Input>,
+    ...given: PayloadArguments<NoInfer<Input>, Direct<SubmitOptions>>
+  ): Promise<SubmittedJob<Input, Result>>;
+  async submit(definition: AnyJobDefinition, payload?: unknown, given: SubmitOptions = {}): Promise<unknown> {
     checkDefinition(definition, "definition");
+    if (hasTransaction(given)) {
+      is.checkOptions(given, ROW_CHECKS);
+      const { signal, transaction, ...options }: JobOptions & TransactionOptions = given;
+      return this.#outbox.submit([{ definition, payload, options }], { signal, transaction });
+    }
     is.checkOptions(given, SUBMIT_CHECKS);
     const { signal, requestId, requestTimeout, ...options } = given;
     return this.#submitted(definition, await this.#submitter.one({ definition, payload, options }, { signal, requestId, requestTimeout }));
   }
 
+  /** Inserts one outbox row for each job, in order. An invalid job rejects the call before the first insert. */
+  submitMany(jobs: readonly PreparedJob[], options: TransactionOptions<Transaction>): Promise<void>;
   /** Submits up to 10,000 jobs in one request. Returns a handle or an error for each job, in the same order. */
-  async submitMany(jobs: readonly PreparedJob[], options: ChangeOptions = {}): Promise<(SubmittedJob | Error)[]> {
+  submitMany(jobs: readonly PreparedJob[], options?: Direct<ChangeOptions>): Promise<(SubmittedJob | Error)[]>;
+  async submitMany(jobs: readonly PreparedJob[], options: ChangeOptions = {}): Promise<unknown> {
     checkBatch(jobs, "jobs");
-    is.checkOptions(options, CHANGE_CHECKS);
+    is.checkOptions(options, hasTransaction(options) ? TRANSACTION_CHECKS : CHANGE_CHECKS);
+    if (hasTransaction(options)) return this.#outbox.submit(jobs, options);
     const results = await this.#submitter.many(jobs, options);
     return results.map((result, index) => (result instanceof Error ? result : this.#submitted(jobs[index]?.definition ?? UNTYPED, result)));
   }
 
-  /**
-   * Returns the job as the text for the column `job` of the table `raftsman_outbox`, without contacting the cluster. The job passes
-   * through the middleware, which gets an empty job id.
-   */
+  /** Returns the row that a submit with a transaction would pass to the `outbox` setting. A `RecordingTransport` does not see it. */
   async outboxJson<Payload, Result, Input>(
     definition: JobDefinition<Payload, Result, Input>,
     ...given: PayloadArguments<NoInfer<Input>, JobOptions>
   ): Promise<string> {
-    return this.#submitter.toJson(prepareJob(definition, ...given));
+    return this.#outbox.toJson(prepareJob(definition, ...given));
   }
 
   /** Returns a handle for a job id, such as `42.0`, without contacting the cluster. A definition gives it types. */

@@ -49,7 +49,10 @@ export interface RunFailure {
   plannedTime?: Date;
   /** A newer cluster can have further causes. */
   cause: "FAILED" | "RETRIES_EXHAUSTED" | "WORKER_LOST" | "TIMED_OUT" | "TERMINATED" | "START_DEADLINE" | "STEP_FAILED" | (string & {});
+  /** The whole error, which can include a stack. */
   error: string;
+  /** The error in one line, such as `TypeError: bad address`. It is empty if the cluster is older than 0.3.0. */
+  message: string;
   /** Whether the work may have happened. */
   outcomeUnknown: boolean;
 }
@@ -61,9 +64,10 @@ export interface Progress {
   message?: string;
 }
 
-/** Adds the members that the API has elsewhere. */
+/** Adds the members that the API has elsewhere, or omits. */
 export function withProgress(job: JobInfo): JobInfo {
   const { progress, progressMessage } = job.run ?? {};
+  if (job.failure) job.failure.message ??= "";
   if (progress || progressMessage) job.progress = { done: 0, total: 0, ...progress, ...(progressMessage && { message: progressMessage }) };
   return job;
 }

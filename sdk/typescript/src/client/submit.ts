@@ -53,7 +53,7 @@ export class Submitter {
   one(job: PreparedJob, call: ChangeOptions): Promise<SubmitResult> {
     const reservation = this.#order.reserve(this.#orderKeys(job));
     const send = (fields: Fields) => this.#send<BatchResult>(fields, call, reservation).then((result) => accepted(result, fields));
-    return this.#track(this.#throughMiddleware(job, call.requestId, send), call, reservation);
+    return this.#track(this.throughMiddleware(job, call.requestId, send), call, reservation);
   }
 
   /** Sends a job to PutSchedule. That call bypasses the submit queue, so it keeps its turn until it has a response. */
@@ -71,18 +71,7 @@ export class Submitter {
       details = { endReason, jobSet, task: { nodeGroup: String(fields.node_group), taskId: String(fields.task_id) } };
       return accepted(endReason ? { jobId: "", outcome: "EXISTS", revision: 0, unchanged: true } : result, fields);
     };
-    return { ...(await this.#track(this.#throughMiddleware(job, call.requestId, send), call, reservation)), ...details };
-  }
-
-  /** Returns the body that a submit would send. */
-  async toJson(job: PreparedJob): Promise<string> {
-    const bodies: string[] = [];
-    await this.#throughMiddleware(job, undefined, async (fields) => {
-      bodies.push(JSON.stringify(fields));
-      return { jobId: "", outcome: "ACCEPTED", revision: 0, unchanged: false };
-    });
-    if (bodies.length !== 1) throw new Error(`submit middleware called next() ${bodies.length} times; an outbox row needs exactly one job`);
-    return bodies[0] as string;
+    return { ...(await this.#track(this.throughMiddleware(job, call.requestId, send), call, reservation)), ...details };
   }
 
   /** Waits for the outcomes of the submits that have started. */
@@ -105,7 +94,7 @@ export class Submitter {
         arrivals[index]?.resolve();
         return accepted((await batch).get(index) as BatchResult, fields);
       };
-      return this.#throughMiddleware(job, call.requestId && `${call.requestId}/${index}`, send)
+      return this.throughMiddleware(job, call.requestId && `${call.requestId}/${index}`, send)
         .catch((error) => (error instanceof Error ? error : new Error(messageOf(error))))
         .finally(arrivals[index]?.resolve);
     });
@@ -120,25 +109,8 @@ export class Submitter {
     );
   }
 
-  #track<T>(submit: Promise<T>, { signal }: ChangeOptions, reservation: Reservation): Promise<T> {
-    const outcome = abortable(submit, signal);
-    const finish = () => {
-      reservation.release();
-      this.#pending.delete(outcome);
-    };
-    this.#pending.add(outcome);
-    outcome.then(finish, finish);
-    return outcome;
-  }
-
-  /** Returns the keys that the job has before any middleware. */
-  #orderKeys({ definition: { defaults }, options }: PreparedJob): string[] {
-    if (![options, defaults].some((each: JobOptions) => each.gate || each.debounce || each.onConflict)) return [];
-    const { nodeGroup = this.nodeGroup, taskId, gate, gateKey, debounce, onConflict } = withDefaults<JobOptions>(defaults, options);
-    return orderKeys(encodeOptions({ nodeGroup, taskId, gate, gateKey, debounce, onConflict }));
-  }
-
-  async #throughMiddleware(
+  /** Applies the defaults and the middleware, and passes the encoded job to `send`. */
+  async throughMiddleware(
     job: PreparedJob,
     seed: string | undefined,
     send: (fields: Fields) => Promise<SubmitResult>,
@@ -167,6 +139,24 @@ export class Submitter {
     };
     const defaults = withDefaults<JobOptions>({ nodeGroup: this.nodeGroup, trace: currentJob()?.trace }, definition.defaults);
     return dispatch(0, { kind: definition.kind, payload, options: withDefaults(defaults, job.options) });
+  }
+
+  #track<T>(submit: Promise<T>, { signal }: ChangeOptions, reservation: Reservation): Promise<T> {
+    const outcome = abortable(submit, signal);
+    const finish = () => {
+      reservation.release();
+      this.#pending.delete(outcome);
+    };
+    this.#pending.add(outcome);
+    outcome.then(finish, finish);
+    return outcome;
+  }
+
+  /** Returns the keys that the job has before any middleware. */
+  #orderKeys({ definition: { defaults }, options }: PreparedJob): string[] {
+    if (![options, defaults].some((each: JobOptions) => each.gate || each.debounce || each.onConflict)) return [];
+    const { nodeGroup = this.nodeGroup, taskId, gate, gateKey, debounce, onConflict } = withDefaults<JobOptions>(defaults, options);
+    return orderKeys(encodeOptions({ nodeGroup, taskId, gate, gateKey, debounce, onConflict }));
   }
 
   #send<T>(jobs: Fields | Fields[], call: ChangeOptions, reservation: Reservation): Promise<T> {

@@ -7,13 +7,13 @@ import type { Logger } from "../logger.js";
 import type { WorkerOptions } from "../worker/worker.js";
 
 /** The settings of a `RaftsmanModule`. The connection applies to the client and to all workers. */
-export interface RaftsmanOptions extends ConnectionOptions {
+export interface RaftsmanOptions extends ConnectionOptions, Pick<ClientOptions, "outbox"> {
   /** The node group of the definitions that name none. Defaults to `default`. */
   nodeGroup?: string;
   /** Defaults to the application's Nest logger. */
   logger?: Logger;
   /** Further settings of the client, such as its middleware. */
-  client?: Omit<ClientOptions, "nodeGroup">;
+  client?: Omit<ClientOptions, "nodeGroup" | "outbox">;
   /** Further settings of every worker. */
   worker?: Omit<WorkerOptions, "nodeGroup" | "resultsDir">;
   /** The settings of single workers, by node group. They override `worker`. */
@@ -33,6 +33,7 @@ const MODULE_CHECKS: is.Checks<RaftsmanOptions> = {
   ...CONNECTION_CHECKS,
   nodeGroup: is.nonEmptyString,
   logger: is.logger,
+  outbox: is.callable,
   client: checkSettings,
   worker(value, field) {
     checkSettings(value, field);
@@ -54,10 +55,19 @@ export class Settings {
 
   constructor(options: RaftsmanOptions, replacedTransport: ClientOptions["transport"] | null) {
     is.checkOptions(options, MODULE_CHECKS);
-    const { nodeGroup = "default", logger = nestLogger(), client, worker, groups = {}, startWorkers = true, ...connection } = options;
+    const {
+      nodeGroup = "default",
+      logger = nestLogger(),
+      outbox,
+      client,
+      worker,
+      groups = {},
+      startWorkers = true,
+      ...connection
+    } = options;
     this.nodeGroup = nodeGroup;
     this.logger = logger;
-    this.client = { ...connection, logger, ...client, nodeGroup, transport: replacedTransport ?? client?.transport };
+    this.client = { ...connection, logger, outbox, ...client, nodeGroup, transport: replacedTransport ?? client?.transport };
     this.startsWorkers = startWorkers && !this.client.transport;
     this.configuredGroups = Object.keys(groups);
     this.worker = (name) => ({ ...connection, logger, ...worker, ...groups[name], nodeGroup: name });

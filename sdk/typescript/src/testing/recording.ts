@@ -21,6 +21,8 @@ export interface RecordedJob<Payload = unknown> {
   payload: Payload;
   /** The job as it would have been sent, with its encoded payload. */
   spec: JobInfo["spec"];
+  /** The transaction of the submit, if it had one. */
+  transaction?: unknown;
 }
 
 /** The cluster's limit for task ids and request ids. */
@@ -29,6 +31,8 @@ const ID_CHARS_MAX = 256;
 /**
  * Replaces the cluster in tests of code that submits jobs. The client validates and encodes them as usual, and each is accepted as a
  * new job. Nothing runs until `run` is called, and every call other than a submit fails with the reason `NO_CLUSTER`.
+ *
+ * A submit with a transaction is recorded once the client's `outbox` function has succeeded. The client need not have one.
  *
  * ```ts
  * const transport = new RecordingTransport();
@@ -91,6 +95,11 @@ export class RecordingTransport implements ClientTransport {
     return { call, hasTokenFile: false, close: () => (isClosed = true) };
   }
 
+  /** @internal */
+  recordRow(job: Fields, transaction: unknown): void {
+    this.#record(JSON.parse(JSON.stringify(job)), { transaction });
+  }
+
   #respond({ method, path, body, json = "", requestId = "" }: Request): Fields {
     const route = `${method} ${path}`;
     if (requestId.length > ID_CHARS_MAX)
@@ -112,15 +121,16 @@ export class RecordingTransport implements ClientTransport {
     );
   }
 
-  #record(fields: Fields): Fields {
+  #record(fields: Fields, origin?: Pick<RecordedJob, "transaction">): Fields {
     const spec = toRecord<JobInfo["spec"]>(fields);
     const { kind, nodeGroup, taskId } = spec;
-    if (taskId?.length > ID_CHARS_MAX) {
-      const message = `task_id: it has ${taskId.length} characters; at most ${ID_CHARS_MAX} are allowed`;
+    const chars = [...(taskId ?? "")].length;
+    if (chars > ID_CHARS_MAX) {
+      const message = `task_id: it has ${chars} characters; at most ${ID_CHARS_MAX} are allowed`;
       return { outcome: "REFUSED", refusal: { reason: "INVALID_ARGUMENT", message, violations: [{ field: "task_id" }] } };
     }
     const jobId = `${++this.#lastId}.0`;
-    this.#jobs.push({ jobId, kind, nodeGroup, taskId, payload: decodeUntyped(spec), spec });
+    this.#jobs.push({ jobId, kind, nodeGroup, taskId, payload: decodeUntyped(spec), spec, ...origin });
     this.#unstarted.set(jobId, fields as unknown as SubmittedFields);
     return { job_id: jobId, outcome: "ACCEPTED", revision: 1 };
   }

@@ -97,12 +97,13 @@ export class Replay {
 function failureHandlerJob(kind: string, failed: Push, { outcome, error, atMostOnce }: JobRun<unknown>): SubmittedFields {
   const { job_id, run_id, task_id, planned_time, node_group, params, payload, payload_base64, content_type, secret_payload } = failed;
   const cause = outcome === "EXECUTE_FAILED" ? "FAILED" : "RETRIES_EXHAUSTED";
+  const [message] = (error ?? "").split(/\r?\n/, 1);
   const outcome_unknown = Boolean(atMostOnce) && outcome === "EXECUTE_EXCEPTION";
   return {
     ...{ kind, node_group, params, payload, payload_base64, content_type, secret_payload },
     task_id: `${task_id}~failed-${job_id}-0`,
     retry: { retries_max: FAILURE_HANDLER_RETRIES },
-    failure: { job_id, run_id, task_id, kind: failed.kind, planned_time, cause, error, outcome_unknown },
+    failure: { job_id, run_id, task_id, kind: failed.kind, planned_time, cause, error, message, outcome_unknown },
   };
 }
 

@@ -251,7 +251,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
    * every submitter names it. An exception is retried.
    *
    * ```ts
-   * worker.handleFailure(upload, (job, failure) => markFailed(job.payload.id, failure.error));
+   * worker.handleFailure(upload, (job, failure) => markFailed(job.payload.id, failure.message));
    * ```
    */
   handleFailure<Payload, Result, Input>(
@@ -267,7 +267,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
       throw invalidArgument("definition", `"${kind}" names no failure handler; add failureHandler: "${kind}.failed" to it`);
     const defaults = { nodeGroup, secretPayload: definition.defaults.secretPayload || hasSecretSteps(definition.defaults) };
     const run: Runner["handler"] = async (job, push) => {
-      await handler(job as JobContext<Payload>, toRecord<RunFailure>({ error: "", outcome_unknown: false, ...push.failure }));
+      await handler(job as JobContext<Payload>, toRecord<RunFailure>({ error: "", message: "", outcome_unknown: false, ...push.failure }));
     };
     return this.#addRunner({ ...defineJob(failureHandler), defaults, payloadType, retryUndecodable }, run, { isFailureHandler: true });
   }

@@ -22,7 +22,7 @@ export class MailJobs {
 
   @HandleFailure(welcome)
   async giveUp(job: JobContext<Mail>, failure: RunFailure) {
-    await this.db.query("UPDATE users SET mail_error = $1 WHERE email = $2", [failure.error, job.payload.to]);
+    await this.db.query("UPDATE users SET mail_error = $1 WHERE email = $2", [failure.message, job.payload.to]);
   }
 
   @Schedule("nightly-purge", purge, undefined, { cron: "0 3 * * *" })

@@ -14,7 +14,7 @@ export async function testUndeliverableMail() {
   builder.overrideProvider(Mailer).useValue({ send: () => Promise.reject(new Error("the mailbox is full")) });
   const module = await builder.compile();
 
-  await module.get(Users).resendWelcome("ann@example.com");
+  await module.get(Users).signUp("ann@example.com");
   const [mail, handler] = await transport.run(module.get(RaftsmanWorkers));
   assert.deepEqual([mail?.attempt, handler?.kind, handler?.outcome], [3, "welcome.failed", "EXECUTE_SUCCESS"]);
 }

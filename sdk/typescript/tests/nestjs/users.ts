@@ -11,15 +11,10 @@ export class Users {
     private readonly db: Database,
   ) {}
 
-  async resendWelcome(to: string) {
-    await this.client.submit(welcome, { to });
-  }
-
   async signUp(to: string) {
-    const job = await this.client.outboxJson(welcome, { to });
     await this.db.transaction(async (transaction) => {
       await transaction.query("INSERT INTO users (email) VALUES ($1)", [to]);
-      await transaction.query("INSERT INTO raftsman_outbox (job) VALUES ($1)", [job]);
+      await this.client.submit(welcome, { to }, { transaction });
     });
   }
 }

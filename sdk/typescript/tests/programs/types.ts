@@ -1,5 +1,5 @@
 /** Mistakes that must not compile. The compiler fails if a line that is marked as an error is accepted. It is never run. */
-import { defineJob, type JobClient, prepareJob, step, type Worker } from "raftsman";
+import { defineJob, JobClient, prepareJob, step, type Worker } from "raftsman";
 import { runJob } from "raftsman/testing";
 
 const ship = defineJob<{ orderId: string }, number>("ship");
@@ -38,6 +38,20 @@ export async function mistakes(client: JobClient, worker: Worker): Promise<unkno
   worker.handle(ship, (context) => context.payload.total);
   // @ts-expect-error Unit tests are checked too.
   await runJob(ship, () => 1, 7);
+  // @ts-expect-error A submit with a transaction returns no handle.
+  (await client.submit(sweep, undefined, { transaction: {} })).result();
+  // @ts-expect-error Neither does a batch.
+  (await client.submitMany([], { transaction: {} })).length;
+  // @ts-expect-error A row has no idempotency key.
+  await client.submit(count, 1, { transaction: {}, requestId: "r" });
+  // @ts-expect-error The transaction is missing.
+  await client.submit(count, 1, { transaction: null });
+  const typed = new JobClient({ outbox: async (rows: string[], row) => rows.push(row) });
+  await typed.submit(count, 1, { transaction: [] });
+  // @ts-expect-error The outbox function takes another type of transaction.
+  await typed.submit(count, 1, { transaction: 7 });
+  // @ts-expect-error The outbox function does not return its promise, so the commit could overtake the insert.
+  new JobClient({ outbox: () => {} });
   // @ts-expect-error The result is a number.
   const text: string = await job.result();
   return text;
