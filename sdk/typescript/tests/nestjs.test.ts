@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 import { createServer } from "node:net";
 import { it } from "node:test";
 import { Global, Inject, Injectable, Module, Scope } from "@nestjs/common";
-import { REQUEST } from "@nestjs/core";
+import { NestFactory, REQUEST } from "@nestjs/core";
 import { HealthCheckService, TerminusModule } from "@nestjs/terminus";
 import { Test } from "@nestjs/testing";
 import { defineJob, JobClient, type JobContext } from "raftsman";
@@ -82,6 +82,57 @@ it("an application listens while the cluster is down, and is live but not ready"
     await app.close();
   }
   down.close();
+});
+
+it("workers start after every bootstrap hook, wherever its module is, and a worker that cannot start fails the application", async () => {
+  const create = (isHttp: boolean, options: object, hook: (name: string, workers: RaftsmanWorkers) => Promise<void>) => {
+    const hooked = (name: string) => ({
+      provide: name,
+      inject: [RaftsmanWorkers],
+      useFactory: (workers: RaftsmanWorkers) => ({ onApplicationBootstrap: () => hook(name, workers) }),
+    });
+    @Module({ providers: [hooked("deep")] })
+    class Deep {}
+    @Global()
+    @Module({ imports: [Deep], providers: [hooked("global")] })
+    class Shared {}
+    @Module({ imports: [RaftsmanModule.forRoot({ nodeGroup: randomUUID(), ...options }), Shared], providers: [Tasks, hooked("root")] })
+    class Root {
+      @Inject(RaftsmanWorkers) workers!: RaftsmanWorkers;
+
+      onApplicationBootstrap() {
+        return hook("module", this.workers);
+      }
+    }
+    const settings = { logger: false, abortOnError: false } as const;
+    return isHttp ? NestFactory.create(Root, settings).then((app) => app.init()) : NestFactory.createApplicationContext(Root, settings);
+  };
+  for (const isHttp of [false, true]) {
+    const kinds: string[] = [];
+    const app = await create(isHttp, {}, async (name, workers) => {
+      await new Promise(setImmediate);
+      // A worker that has started rejects a new handler.
+      workers.get().handle(defineJob(name), () => name);
+      kinds.push(name);
+    });
+    const results = kinds.sort().map(async (kind) => (await app.get(JobClient).submit(defineJob(kind))).result());
+    assert.deepEqual(await Promise.all(results), ["deep", "global", "module", "root"]);
+    await app.close();
+
+    const belowFile = { nodeGroup: "stored", groups: { stored: { resultsDir: `${process.execPath}/results` } } };
+    await assert.rejects(
+      create(isHttp, belowFile, async () => {}),
+      /ENOTDIR/,
+    );
+  }
+});
+
+it("an application that is closed during a bootstrap hook starts no worker", async () => {
+  const providers = [Tasks, { provide: "closing", useValue: { onApplicationBootstrap: (): Promise<void> => app.close() } }];
+  const module = await Test.createTestingModule({ imports: [RaftsmanModule.forRoot({ nodeGroup: randomUUID() })], providers }).compile();
+  const app = module.createNestApplication({ logger: false });
+  await app.init();
+  assert.equal(app.get(RaftsmanHealthIndicator).health.ready, false);
 });
 
 it("jobs finish before any provider is destroyed, wherever its module is", async () => {

@@ -5,6 +5,7 @@ import { type ClientTransport, JobClient } from "../client/client.js";
 import { Discovery } from "./discovery.js";
 import { RaftsmanHealthIndicator } from "./health.js";
 import { type RaftsmanOptions, Settings } from "./options.js";
+import { starterModule } from "./starter.js";
 import { RaftsmanWorkers } from "./workers.js";
 
 /** Override this provider with a `RecordingTransport` in a testing module. The client then records its submits, and no worker starts. */
@@ -30,7 +31,7 @@ export class RaftsmanModule {
     return {
       module: RaftsmanModule,
       global: true,
-      imports: [DiscoveryModule, ...imports],
+      imports: [DiscoveryModule, starterModule(), ...imports],
       providers: [
         { provide: OPTIONS, inject, useFactory },
         { provide: RAFTSMAN_TRANSPORT, useValue: null },

@@ -39,10 +39,10 @@ export class RaftsmanWorkers implements Iterable<Worker> {
     return this.#settings.startsWorkers ? [...this.#workers] : [];
   }
 
-  /** @internal Starts the workers without waiting for the cluster. */
-  onApplicationBootstrap(): void {
+  /** @internal Starts the workers without waiting for the cluster, unless the application is already shutting down. */
+  start(): void {
     const { active } = this;
-    if (!this.#settings.startsWorkers) return;
+    if (!this.#settings.startsWorkers || this.#drained) return;
     for (const [nodeGroup, worker] of active) {
       if (worker.served.runners.size === 0)
         throw invalidArgument("handlers", `the node group "${nodeGroup}" has none; decorate a method of a provider with @Handle`);
