@@ -111,8 +111,9 @@ def test_sentry_gets_the_check_ins_of_a_synced_schedule(site, pool):
     site.worker("--pool", pool)
     site.operate("trigger", "excluded")
     wait_until(lambda: site.count("succeeded"), pause_seconds=0.1)
-    for name, status in (("failed", "error"), ("retried", "ok")):
+    for name, statuses in (("failed", ["error"]), ("retried", ["error", "error", "error", "ok"])):
         site.operate("trigger", name)
-        wait_until(lambda: status in str(site.redis.lrange("events", 0, -1)))  # noqa: B023
-        first, *_, last = take_events(site, 2)
-        assert (first, last) == ([name, "in_progress", first[2], "2"], [name, status, first[2], "2"])
+        first, *endings = take_events(site, 1 + len(statuses))
+        assert first == [name, "in_progress", first[2], "2"]
+        # Celery publishes a retry before the failed attempt checks in, so the next attempt can overtake it.
+        assert sorted(endings) == [[name, status, first[2], "2"] for status in statuses]
