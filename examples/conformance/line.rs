@@ -52,7 +52,12 @@ pub(crate) fn duration(line: &Value, name: &str) -> Option<Duration> {
 
 /// Builds a submit from the suite's description of a job.
 pub(crate) fn submit(client: &JobClient, job: &Value) -> Submit {
-    let mut submit = client.submit_raw(text(job, "kind"), bytes(job, "payload_base64"));
+    let payload = match job["payload_bytes"].as_u64() {
+        Some(size) => vec![b'x'; usize::try_from(size).expect("the size fits in a usize")].into(),
+        None => bytes(job, "payload_base64"),
+    };
+    let mut submit = client.submit_raw(text(job, "kind"), payload);
+    submit = duration(job, "debounce").into_iter().fold(submit, Submit::debounce);
     submit = job["task_id"].as_str().into_iter().fold(submit, Submit::task_id);
     submit = submit.node_group(text(job, "node_group"));
     for (name, value) in job["params"].as_object().into_iter().flatten() {

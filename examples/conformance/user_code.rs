@@ -71,7 +71,7 @@ fn describe_failure(failure: &RunFailure) -> Value {
     json!({
         "run_id": failure.run_id, "job_id": failure.job_id, "task_id": failure.task_id, "kind": failure.kind,
         "cause": failure.cause().as_str_name().trim_start_matches("RUN_FAILURE_CAUSE_"), "error": failure.error,
-        "outcome_unknown": failure.outcome_unknown,
+        "message": failure.message, "outcome_unknown": failure.outcome_unknown,
     })
 }
 

@@ -547,6 +547,7 @@ impl From<&RunFailure> for pb::RunFailure {
             planned_time: Some(timestamp(failure.planned)),
             cause: cause.into(),
             error: failure.error.clone(),
+            message: raftsman_domain::presentation::error_line(&failure.error),
             outcome_unknown: failure.outcome_unknown,
         }
     }

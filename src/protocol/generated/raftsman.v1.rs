@@ -329,12 +329,15 @@ pub struct RunFailure {
     /// What ended the run.
     #[prost(enumeration = "RunFailureCause", tag = "6")]
     pub cause: i32,
-    /// The run's error. At most 8 KiB.
+    /// The run's error, with its stack. At most 8 KiB.
     #[prost(string, tag = "7")]
     pub error: ::prost::alloc::string::String,
     /// True if the run or one of its steps was at most once and reported no result. Its work may or may not have happened.
     #[prost(bool, tag = "8")]
     pub outcome_unknown: bool,
+    /// The error without its stack: one line of at most 240 characters, such as `ValueError: bad address`.
+    #[prost(string, tag = "9")]
+    pub message: ::prost::alloc::string::String,
 }
 /// The gate and key of a job or step.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

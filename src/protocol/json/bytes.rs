@@ -51,6 +51,16 @@ pub fn bytes_to_json(bytes: &[u8]) -> (Json, bool) {
     }
 }
 
+/// Like [`bytes_to_json`], for the server, which stores an object or an array as it was written. All text round-trips.
+pub(super) fn bytes_to_request(bytes: &[u8]) -> (Json, bool) {
+    match serde_json::from_slice::<Box<RawValue>>(bytes) {
+        Ok(raw) if raw.get().len() == bytes.len() && raw.get().starts_with(['{', '[']) => {
+            (Json::AsItCame(raw), true)
+        }
+        _ => text_or_length(bytes),
+    }
+}
+
 /// Like [`bytes_to_json`], but appends the representation to `out`, which saves serializing it twice.
 pub(super) fn write(bytes: &[u8], out: &mut Vec<u8>) -> Option<bool> {
     if let Some(json) = ParsedJson::of(bytes) {

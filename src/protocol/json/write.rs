@@ -50,7 +50,10 @@ fn write_for(reader: Reader, message: &DynamicMessage) -> Object {
         }
         match &*message.get_field(&field) {
             Value::Bytes(raw) => {
-                let (shown, round_trips) = bytes::bytes_to_json(raw);
+                let (shown, round_trips) = match reader {
+                    Reader::Client => bytes::bytes_to_json(raw),
+                    Reader::Server => bytes::bytes_to_request(raw),
+                };
                 if round_trips || reader == Reader::Client {
                     object.add(field.name(), shown);
                 }
