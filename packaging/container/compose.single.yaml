@@ -12,6 +12,9 @@ services:
       RAFTSMAN_NODE__SINGLE: "true"
       # No TLS or authentication. Only this host and the other containers can reach the ports, and they have full control.
       RAFTSMAN_LISTEN__INSECURE: "true"
+    # After the loss of the volume, the new cluster drains no outbox until its claim is moved.
+    healthcheck:
+      test: ["CMD", "raftsman", "node", "check", "--outbox", "--request-timeout", "4s"]
     ports: ["127.0.0.1:5870:5870"]
     volumes: ["n1:/var/lib/raftsman"]
 

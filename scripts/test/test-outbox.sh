@@ -2,7 +2,7 @@
 # Usage: test-outbox.sh RAFTSMAN [--faults] [DATABASE...]
 #
 # Tests the outbox against real servers: postgres (also through PgBouncer), mariadb and mysql. With --faults, it takes 20,000
-# transactions on each through leader kills, a partition and restarts of the database. tests/outbox has the scenarios.
+# transactions on each through leader kills, a partition, a switchover and restarts of the database. tests/outbox has the scenarios.
 # Debian provides the first two, which are the default. MySQL comes from conda-forge, and needs micromamba.
 set -euo pipefail
 

@@ -1,6 +1,7 @@
 //! `raftsman node check`: reports the liveness or readiness of one JobTracker as an exit code, for containers
 //! and scripts that have no curl.
 
+use raftsman_api::outbox::HEALTH_SERVICE;
 use raftsman_client::ClientError;
 use raftsman_protocol::{Reason, RpcError};
 use tonic_health::pb::HealthCheckRequest;
@@ -15,23 +16,32 @@ pub(super) struct Check {
     /// Check readiness (the node is caught up with a leader and can serve clients) instead of liveness
     #[arg(long)]
     ready: bool,
+    /// Also check that the node drains each of its outboxes or, if it is a follower, that it could
+    #[arg(long)]
+    outbox: bool,
 }
 
 impl Check {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let check = async {
             let mut health = HealthClient::new(global.connect.first_channel().await?);
-            let response = health.check(HealthCheckRequest::default()).await;
-            response.map_err(|status| unavailable(status.message()))
+            let mut is_serving = async |service: &str| {
+                let response = health.check(HealthCheckRequest { service: service.into() }).await;
+                let response = response.map_err(|status| unavailable(status.message()))?;
+                Ok::<_, Failure>(response.into_inner().status() == ServingStatus::Serving)
+            };
+            if !is_serving("").await? && self.ready {
+                return Err(unavailable("the JobTracker is not ready; see /readyz for the reason"));
+            }
+            if self.outbox && !is_serving(HEALTH_SERVICE).await? {
+                return Err(unavailable(
+                    "an outbox is not drained; see the JobTracker's log or `raftsman doctor` for the reason",
+                ));
+            }
+            Ok(())
         };
-        let response = tokio::time::timeout(global.connect.request_timeout.into(), check).await;
-        let response = response
-            .map_err(|_| unavailable("the JobTracker did not respond within --request-timeout"))??
-            .into_inner();
-        if self.ready && response.status() != ServingStatus::Serving {
-            return Err(unavailable("the JobTracker is not ready; see /readyz for the reason"));
-        }
-        Ok(())
+        let checked = tokio::time::timeout(global.connect.request_timeout.into(), check).await;
+        checked.map_err(|_| unavailable("the JobTracker did not respond within --request-timeout"))?
     }
 }
 

@@ -61,6 +61,7 @@ impl Recover {
             "start {} now, then add other nodes with empty data directories",
             lost.node
         ));
+        print_stderr("if you use an outbox, move its claim to the new cluster with `raftsman outbox claim`");
         print_stderr(
             "overdue at-most-once jobs and jobs that wait for a signal are held for review; see `raftsman job list --held`",
         );

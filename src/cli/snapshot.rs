@@ -309,6 +309,9 @@ impl Restore {
                  directories, using `raftsman cluster add`.",
                 options.name
             ));
+            print_stderr(
+                "If you use an outbox, move its claim to the new cluster with `raftsman outbox claim`.",
+            );
             // Every policy can hold at-most-once work.
             print_stderr(
                 "Review any held jobs with `raftsman job list --held`. Release them with `raftsman job \

@@ -1,4 +1,4 @@
-//! Parses the URL of an outbox's database, and decides how the connection is protected.
+//! Parses the URL of an outbox's database, decides how the connection is protected, and connects.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -11,21 +11,25 @@ use raftsman_platform::input_file;
 use crate::mysql::{self, MySql};
 use crate::postgres::{self, Postgres};
 use crate::table::{DatabaseError, Table};
+use crate::tls::Verification;
 
 /// How long a connection or a statement may take. A server that has vanished sends no error.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a server may take to acknowledge the end of a connection or of a statement.
+pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The address and credentials of an outbox's database.
 #[derive(Clone)]
 pub struct Database {
-    pub(crate) driver: Driver,
-    /// The roots that verify the server, or `None` for a connection without TLS.
-    pub(crate) tls: Option<Trust>,
+    driver: Driver,
+    /// `None` for a connection without TLS.
+    tls: Option<Verification>,
 }
 
 #[derive(Clone)]
-pub(crate) enum Driver {
-    Postgres(Box<tokio_postgres::Config>),
+enum Driver {
+    /// One configuration for each host.
+    Postgres(Vec<tokio_postgres::Config>),
     MySql(mysql_async::Opts),
 }
 
@@ -43,15 +47,14 @@ impl Database {
     /// Fails if the file cannot be read or the URL is invalid.
     pub fn from_file(path: &Path) -> Result<Database, DatabaseError> {
         let url = input_file::read_small_text(path)
-            .map_err(|error| DatabaseError(format!("cannot read {}: {error}", path.display())))?;
+            .map_err(|error| DatabaseError::new(format!("cannot read {}: {error}", path.display())))?;
         Database::from_url(&url)
     }
 
     /// Parses a URL. TLS is required and fully verified, unless the host is local or `sslmode` is `disable`.
     ///
     /// # Errors
-    /// Fails if the URL is invalid. No error quotes any part of it, because a misplaced character can make the password look
-    /// like any other part.
+    /// Fails if the URL is invalid. No error quotes a part that could be the password.
     pub fn from_url(url: &str) -> Result<Database, DatabaseError> {
         let (address, query) = url.trim().split_once('?').unwrap_or((url.trim(), ""));
         let (mut mode, mut ca_file, mut others) = (None, None, Vec::new());
@@ -62,30 +65,31 @@ impl Database {
                 _ => others.push(parameter),
             }
         }
-        let query = if others.is_empty() { String::new() } else { format!("?{}", others.join("&")) };
-        let driver = match address.split_once("://") {
-            Some(("postgres" | "postgresql", rest)) => {
-                format!("postgres://{rest}{query}").parse().ok().map(Box::new).map(Driver::Postgres)
-            }
-            Some(("mysql" | "mariadb", rest)) => {
-                mysql_async::Opts::from_url(&format!("mysql://{rest}{query}")).ok().map(Driver::MySql)
-            }
-            _ => return Err(DatabaseError("the URL must start with postgres:// or mysql://".into())),
-        };
-        let driver = driver.ok_or_else(|| {
-            let problem = "the URL is invalid; write it as SCHEME://USER:PASSWORD@HOST:PORT/DATABASE, percent-encode special \
-                           characters, and remove parameters that belong to other drivers";
-            DatabaseError(problem.into())
-        })?;
+        if !["postgres", "postgresql", "mysql", "mariadb"]
+            .contains(&address.split_once("://").unwrap_or_default().0)
+        {
+            return Err(DatabaseError::new("the URL must start with postgres:// or mysql://"));
+        }
+        let driver = Driver::parse(address, &others).ok_or_else(|| invalid_url(address, query, &others))?;
         let needs_tls = match mode {
             None => ca_file.is_some() || !driver.is_local(),
             Some("disable") => false,
             Some("require" | "verify-ca" | "verify-full") => true,
-            Some(_) => return Err(DatabaseError("the URL's sslmode must be verify-full or disable".into())),
+            Some(_) => {
+                return Err(DatabaseError::new(
+                    "the URL's sslmode must be verify-full, verify-ca or disable",
+                ));
+            }
         };
-        let ca_file = ca_file.filter(|file| file != "system");
-        let trust = ca_file.map_or(Trust::System, |file| Trust::File(PathBuf::from(&*file)));
-        Ok(Database { driver, tls: needs_tls.then_some(trust) })
+        let verification = match ca_file.filter(|file| file != "system") {
+            Some(file) => Verification {
+                trust: Trust::File(PathBuf::from(&*file)),
+                checks_name: mode != Some("verify-ca"),
+            },
+            // A public CA issues certificates to anyone, so only the name identifies the server.
+            None => Verification { trust: Trust::System, checks_name: true },
+        };
+        Ok(Database { driver, tls: needs_tls.then_some(verification) })
     }
 
     /// Gives the claim on the table to a cluster, and returns the cluster that had it.
@@ -93,29 +97,84 @@ impl Database {
     /// # Errors
     /// Fails if the database cannot be reached or lacks the tables.
     pub async fn move_claim(&self, cluster: &str) -> Result<Option<String>, DatabaseError> {
-        async fn move_in(mut table: impl Table, cluster: &str) -> Result<Option<String>, DatabaseError> {
-            let previous = in_time(table.claim()).await?;
-            in_time(table.move_claim(cluster)).await?;
-            table.close().await;
-            Ok(previous)
-        }
-        match &self.driver {
-            Driver::Postgres(config) => {
-                move_in(in_time(Postgres::connect(config, self.tls.as_ref())).await?, cluster).await
+        let mut table = self.connect(&mut 0).await?;
+        let previous = in_time(table.claim()).await?;
+        in_time(table.move_claim(cluster)).await?;
+        table.close().await;
+        Ok(previous)
+    }
+
+    /// Connects to the first host that passes [`Table::check`]. It begins at the position `host`, and moves that to the host it has found.
+    pub(crate) async fn connect(&self, host: &mut usize) -> Result<Box<dyn Table>, DatabaseError> {
+        let hosts = match &self.driver {
+            Driver::Postgres(hosts) => hosts,
+            Driver::MySql(options) => return checked(MySql::connect(options, self.tls.as_ref())).await,
+        };
+        let mut errors = vec![String::new(); hosts.len()];
+        for position in (*host..hosts.len()).chain(0..*host) {
+            match checked(Postgres::connect(&hosts[position], self.tls.as_ref())).await {
+                Ok(table) => {
+                    *host = position;
+                    return Ok(table);
+                }
+                Err(error) if hosts.len() == 1 => return Err(error),
+                Err(error) => errors[position] = format!("host {}: {error}", position + 1),
             }
-            Driver::MySql(options) => {
-                move_in(in_time(MySql::connect(options, self.tls.as_ref())).await?, cluster).await
-            }
         }
+        Err(DatabaseError::new(errors.join("; ")))
+    }
+
+    pub(crate) fn ca_file(&self) -> Option<&Path> {
+        if let Trust::File(path) = &self.tls.as_ref()?.trust { Some(path) } else { None }
     }
 }
 
 impl Driver {
+    fn parse(address: &str, parameters: &[&str]) -> Option<Driver> {
+        let (scheme, rest) = address.split_once("://")?;
+        let query = if parameters.is_empty() { String::new() } else { format!("?{}", parameters.join("&")) };
+        if scheme.starts_with("postgres") {
+            let config = format!("postgres://{rest}{query}").parse().ok()?;
+            Some(Driver::Postgres(postgres::split_hosts(&config)))
+        } else {
+            mysql_async::Opts::from_url(&format!("mysql://{rest}{query}")).ok().map(Driver::MySql)
+        }
+    }
+
     fn is_local(&self) -> bool {
         match self {
-            Driver::Postgres(config) => postgres::is_local(config),
+            Driver::Postgres(hosts) => hosts.iter().all(postgres::is_local),
             Driver::MySql(options) => mysql::is_local(options),
         }
+    }
+}
+
+async fn checked<T: Table + 'static>(
+    connection: impl Future<Output = Result<T, DatabaseError>>,
+) -> Result<Box<dyn Table>, DatabaseError> {
+    let mut table = Box::new(in_time(connection).await?);
+    if let Err(error) = in_time(table.check()).await {
+        table.cancel().await;
+        table.close().await;
+        return Err(error);
+    }
+    Ok(table)
+}
+
+fn invalid_url(address: &str, query: &str, parameters: &[&str]) -> DatabaseError {
+    // A `?` or `&` that is not encoded makes the rest of a password look like a parameter.
+    let can_quote =
+        !query.contains('@') && !query.contains("password=") && Driver::parse(address, &[]).is_some();
+    match parameters.iter().find(|parameter| Driver::parse(address, &[parameter]).is_none()) {
+        Some(parameter) if can_quote => DatabaseError::new(format!(
+            "the URL's parameter {} belongs to another driver, or its value is invalid; remove it, and see `raftsman help outbox` \
+             for TLS and schemas",
+            parameter.split('=').next().unwrap_or_default()
+        )),
+        _ => DatabaseError::new(
+            "the URL is invalid; write it as SCHEME://USER:PASSWORD@HOST:PORT/DATABASE, percent-encode special characters, and \
+             remove parameters that belong to other drivers",
+        ),
     }
 }
 
@@ -128,7 +187,7 @@ pub(crate) fn is_loopback(host: &str) -> bool {
 pub(crate) async fn in_time<T>(
     call: impl Future<Output = Result<T, DatabaseError>>,
 ) -> Result<T, DatabaseError> {
-    let late = |_| DatabaseError(format!("the database did not respond within {} s", TIMEOUT.as_secs()));
+    let late = |_| DatabaseError::new(format!("the database did not respond within {} s", TIMEOUT.as_secs()));
     tokio::time::timeout(TIMEOUT, call).await.map_err(late)?
 }
 
@@ -153,7 +212,10 @@ mod tests {
                 ("localhost/shop?sslrootcert=/etc/my%20ca.pem", ca()),
             ] {
                 assert_eq!(
-                    Database::from_url(&format!("{scheme}://app:secret@{rest}")).unwrap().tls,
+                    Database::from_url(&format!("{scheme}://app:secret@{rest}"))
+                        .unwrap()
+                        .tls
+                        .map(|tls| tls.trust),
                     expected,
                     "{scheme} {rest}"
                 );
@@ -161,7 +223,38 @@ mod tests {
         }
         for remote in ["postgres://localhost,db.example/shop", "postgres://localhost/shop?hostaddr=10.0.0.1"]
         {
-            assert_eq!(Database::from_url(remote).unwrap().tls, Some(Trust::System), "{remote}");
+            assert_eq!(
+                Database::from_url(remote).unwrap().tls.map(|tls| tls.trust),
+                Some(Trust::System),
+                "{remote}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_verify_ca_with_a_private_ca_skips_the_name() {
+        for (query, checks_name) in [
+            ("sslmode=verify-ca&sslrootcert=/ca.pem", false),
+            ("sslmode=verify-ca", true),
+            ("sslmode=verify-ca&sslrootcert=system", true),
+            ("sslmode=require&sslrootcert=/ca.pem", true),
+            ("sslrootcert=/ca.pem", true),
+        ] {
+            let tls = Database::from_url(&format!("postgres://db/shop?{query}")).unwrap().tls.unwrap();
+            assert_eq!(tls.checks_name, checks_name, "{query}");
+        }
+    }
+
+    #[test]
+    fn error_names_the_parameter_of_another_driver() {
+        for (url, name) in [
+            ("postgres://app:secret@db/shop?application_name=a&schema=public", "schema"),
+            ("postgres://app:secret@db/shop?pgbouncer=true", "pgbouncer"),
+            ("mysql://app:secret@db/shop?ssl-mode=REQUIRED", "ssl-mode"),
+            ("mysql://app:secret@db/shop?sslmode=disable&charset=utf8mb4", "charset"),
+        ] {
+            let error = Database::from_url(url).unwrap_err().to_string();
+            assert!(error.starts_with(&format!("the URL's parameter {name} ")), "{url}: {error}");
         }
     }
 
@@ -170,10 +263,12 @@ mod tests {
         for url in [
             "app:hunter2@db/shop",
             "sqlite://app:hunter2@db/shop",
-            "postgres://app:secret@db/shop?hunter2=1",
+            "postgres://app:12?hunter2=1@db/shop",
+            "postgres://app@db/shop?password=a&hunter2=1",
+            "postgres://app@db/shop?pass=hunter2",
             "postgres://app:hunter2@db/shop?sslmode=prefer",
             "mysql://app:hunter2/x@db/shop",
-            "mysql://app:secret@db/shop?hunter2=1",
+            "mysql://app:12?hunter2=1@db/shop",
         ] {
             let error = Database::from_url(url).unwrap_err().to_string();
             assert!(error.contains("URL") && !error.contains("hunter2"), "{url}: {error}");

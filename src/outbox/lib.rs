@@ -6,15 +6,19 @@
 //!                 drain -ConfirmOutbox-> log     after the deletion; the ids can now expire
 //! ```
 //!
-//! `supervisor` runs a `drain` while this node is the leader. `table` lists the statements that a database must provide,
-//! `postgres` and `mysql` implement them, and `database` parses a URL and connects. `api::outbox` validates and submits the jobs.
+//! `supervisor` reads the `source` of the URL, and runs a `drain` of the `backlog` while this node is the leader. `table` lists the
+//! statements that a database must provide, and `postgres` and `mysql` implement them. `database` parses a URL and connects, and
+//! `tls` verifies the server. `api::outbox` validates and submits the jobs.
 
+mod backlog;
 mod database;
 mod drain;
 mod mysql;
 mod postgres;
+mod source;
 mod supervisor;
 mod table;
+mod tls;
 
 pub use database::Database;
 pub use supervisor::start;

@@ -1,32 +1,28 @@
 //! The outbox in MySQL and MariaDB. Statements are not prepared: each has other rows, and all values are numbers or
 //! hexadecimal literals, which need no escaping.
 
-use std::time::Duration;
-
+use async_trait::async_trait;
 use mysql_async::prelude::{FromRow, Queryable as _};
-use mysql_async::{Conn, Opts, OptsBuilder, Row, SslOpts, from_row_opt};
+use mysql_async::{Conn, DriverError, Opts, OptsBuilder, Row, from_row_opt};
 use raftsman_domain::Millis;
-use raftsman_net::tls::{self, Trust};
 use raftsman_state_machine::schema::outbox::OutboxRowId;
-use rustls::RootCertStore;
-use rustls::pki_types::CertificateDer;
 
-use crate::database::is_loopback;
+use crate::database::{CLOSE_TIMEOUT, is_loopback};
 use crate::table::{
-    Counts, DatabaseError, INLINE_BYTES_MAX, PAGE_ROWS, SURVEY_ROWS, Table, WaitingRow, row_id,
+    Counts, DatabaseError, INLINE_BYTES_MAX, SCAN_ROWS, SURVEY_ROWS, Table, Waiting, WaitingRow, row_id,
 };
+use crate::tls::{self, Verification};
 
-/// The server's defaults may read uncommitted rows, lock the gaps into which the application inserts, or never commit. The
-/// waits end before the client gives up, so that no statement is left behind.
-const SESSION: [&str; 2] = [
+/// The server's defaults may replace characters, read uncommitted rows, lock the gaps into which the application inserts, or
+/// never commit. The waits end before the client gives up, so that no statement is left behind.
+const SESSION: [&str; 3] = [
+    "SET NAMES utf8mb4",
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
     "SET SESSION autocommit = 1, innodb_lock_wait_timeout = 5, lock_wait_timeout = 5",
 ];
 /// The optimizer would scan a small table, and then wait for every row that an open transaction has inserted.
 const BY_PRIMARY_KEY: &str = "raftsman_outbox FORCE INDEX (PRIMARY)";
 const NO_SUCH_TABLE: u16 = 1146;
-/// How long a server may take to acknowledge the end of a connection.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct MySql(Conn);
 
@@ -35,11 +31,14 @@ pub(crate) fn is_local(options: &Opts) -> bool {
 }
 
 impl MySql {
-    pub(crate) async fn connect(options: &Opts, trust: Option<&Trust>) -> Result<MySql, DatabaseError> {
+    pub(crate) async fn connect(
+        options: &Opts,
+        verification: Option<&Verification>,
+    ) -> Result<MySql, DatabaseError> {
         // The driver would otherwise leave a tunnel for the socket of whichever server runs on this host.
         let mut options = OptsBuilder::from_opts(options.clone()).prefer_socket(false).init(SESSION.to_vec());
-        if let Some(trust) = trust {
-            options = options.ssl_opts(tls_options(trust)?);
+        if let Some(verification) = verification {
+            options = options.ssl_opts(tls::mysql_options(verification)?);
         }
         Ok(MySql(Conn::new(options).await?))
     }
@@ -47,8 +46,8 @@ impl MySql {
     async fn select<T: FromRow>(&mut self, sql: String) -> Result<Vec<T>, DatabaseError> {
         // The driver's error would quote the row, and with it the secrets of a job.
         let wrong = |_| {
-            DatabaseError(
-                "a column has an unexpected type; compare the tables with `raftsman outbox schema`".into(),
+            DatabaseError::new(
+                "a column has an unexpected type; compare the tables with `raftsman outbox schema`",
             )
         };
         self.0.query::<Row, _>(sql).await?.into_iter().map(|row| from_row_opt(row).map_err(wrong)).collect()
@@ -68,7 +67,16 @@ impl MySql {
     }
 }
 
+#[async_trait]
 impl Table for MySql {
+    async fn check(&mut self) -> Result<(), DatabaseError> {
+        // These are numbers or words, depending on the server.
+        let sql = "SELECT CAST(@@read_only AS CHAR), CAST(@@innodb_read_only AS CHAR)";
+        let (server, engine): (String, String) = self.select(sql.into()).await?.pop().unwrap_or_default();
+        let is_writable = [server, engine].iter().all(|value| value == "0" || value == "OFF");
+        if is_writable { Ok(()) } else { Err(DatabaseError::read_only()) }
+    }
+
     async fn claim(&mut self) -> Result<Option<String>, DatabaseError> {
         Ok(self.select("SELECT cluster_id FROM raftsman_outbox_claim".into()).await?.pop())
     }
@@ -81,20 +89,25 @@ impl Table for MySql {
         self.insert_claim(cluster, &format!("cluster_id = {}", hex(cluster))).await
     }
 
+    async fn scan(&mut self, waiting: &Waiting<'_>) -> Result<Vec<u64>, DatabaseError> {
+        self.select(format!(
+            "SELECT seq FROM raftsman_outbox WHERE {} ORDER BY seq LIMIT {SCAN_ROWS}",
+            condition(waiting)
+        ))
+        .await
+    }
+
     async fn read(
         &mut self,
-        cluster: &str,
-        delayed_groups: &[String],
+        waiting: &Waiting<'_>,
+        sequences: &[u64],
     ) -> Result<Vec<WaitingRow>, DatabaseError> {
-        let undelayed = String::from_iter(
-            delayed_groups.iter().map(|group| format!("AND NOT (delayed_group <=> {}) ", hex(group))),
-        );
         let sql = format!(
             "SELECT seq, id, LENGTH(job), IF(LENGTH(job) <= {INLINE_BYTES_MAX}, job, NULL)
-             FROM raftsman_outbox
-             WHERE error IS NULL {undelayed} AND (SELECT cluster_id FROM raftsman_outbox_claim WHERE id = 1) = {}
-             ORDER BY seq LIMIT {PAGE_ROWS}",
-            hex(cluster)
+             FROM {BY_PRIMARY_KEY} WHERE seq IN ({}) AND {} ORDER BY seq LIMIT {}",
+            Vec::from_iter(sequences.iter().map(u64::to_string)).join(","),
+            condition(waiting),
+            sequences.len()
         );
         let rows = self.select::<(u64, Vec<u8>, usize, Option<Vec<u8>>)>(sql).await?;
         rows.into_iter()
@@ -118,10 +131,16 @@ impl Table for MySql {
         self.execute(format!("DELETE raftsman_outbox FROM {BY_PRIMARY_KEY} WHERE {}", these(rows))).await
     }
 
-    async fn reject(&mut self, rows: &[OutboxRowId], error: &str) -> Result<u64, DatabaseError> {
+    async fn reject(
+        &mut self,
+        rows: &[OutboxRowId],
+        error: &str,
+        scope: Option<&str>,
+    ) -> Result<u64, DatabaseError> {
         self.execute(format!(
-            "UPDATE {BY_PRIMARY_KEY} SET error = {}, delayed_group = NULL WHERE {}",
+            "UPDATE {BY_PRIMARY_KEY} SET error = {}, delayed_group = {} WHERE {}",
             hex(error),
+            scope.map_or_else(|| "NULL".into(), hex),
             these(rows)
         ))
         .await
@@ -129,7 +148,7 @@ impl Table for MySql {
 
     async fn delay(&mut self, rows: &[OutboxRowId], group: &str) -> Result<u64, DatabaseError> {
         self.execute(format!(
-            "UPDATE {BY_PRIMARY_KEY} SET delayed_group = {} WHERE {}",
+            "UPDATE {BY_PRIMARY_KEY} SET error = NULL, delayed_group = {} WHERE {}",
             hex(group),
             these(rows)
         ))
@@ -138,16 +157,20 @@ impl Table for MySql {
 
     async fn survey(&mut self) -> Result<Counts, DatabaseError> {
         let sql = format!(
-            "SELECT COUNT(*), MIN(seq), (
+            "SELECT COUNT(*), COUNT(rejected), MIN(rejected), (
                  SELECT TIMESTAMPDIFF(MICROSECOND, created_at, UTC_TIMESTAMP(3)) DIV 1000
                  FROM raftsman_outbox WHERE error IS NULL ORDER BY seq LIMIT 1
              )
-             FROM (SELECT seq, error IS NOT NULL AS rejected FROM raftsman_outbox ORDER BY seq LIMIT {SURVEY_ROWS}) AS first_rows
-             WHERE rejected"
+             FROM (SELECT IF(error IS NULL, NULL, seq) AS rejected FROM raftsman_outbox ORDER BY seq LIMIT {SURVEY_ROWS}) AS first_rows"
         );
-        let (rejected, first_rejected, lag): (u64, Option<u64>, Option<i64>) =
+        let (examined, rejected, first_rejected, lag): (u64, u64, Option<u64>, Option<i64>) =
             self.select(sql).await?.pop().unwrap_or_default();
-        Ok(Counts { rejected, first_rejected, lag: Millis::new(lag.unwrap_or(0).max(0).cast_unsigned()) })
+        Ok(Counts {
+            examined,
+            rejected,
+            first_rejected,
+            lag: Millis::new(lag.unwrap_or(0).max(0).cast_unsigned()),
+        })
     }
 
     async fn error_of(&mut self, sequence: u64) -> Result<Option<String>, DatabaseError> {
@@ -157,25 +180,25 @@ impl Table for MySql {
         Ok(self.select(sql).await?.pop())
     }
 
-    async fn close(self) {
+    /// The limits of the session end every wait.
+    async fn cancel(&mut self) {}
+
+    async fn close(self: Box<Self>) {
         let _unreachable = tokio::time::timeout(CLOSE_TIMEOUT, self.0.disconnect()).await;
     }
 }
 
-/// The driver builds its own TLS configuration, from encoded certificates and the default provider of the process.
-fn tls_options(trust: &Trust) -> Result<SslOpts, DatabaseError> {
-    let _already_installed = (*tls::provider()).clone().install_default();
-    // This names the file if it cannot be used.
-    tls::roots(trust).map_err(|error| DatabaseError::of(&error))?;
-    let roots = match trust {
-        Trust::File(path) => vec![path.clone().into()],
-        _ => {
-            let is_usable = |root: &CertificateDer<'_>| RootCertStore::empty().add(root.clone()).is_ok();
-            let system = rustls_native_certs::load_native_certs().certs;
-            system.into_iter().filter(is_usable).map(|root| root.to_vec().into()).collect()
-        }
-    };
-    Ok(SslOpts::default().with_disable_built_in_roots(true).with_root_certs(roots))
+fn condition(waiting: &Waiting<'_>) -> String {
+    let undelayed =
+        waiting.delayed_groups.iter().map(|group| format!("AND NOT (delayed_group <=> {}) ", hex(group)));
+    format!(
+        "(error IS NULL OR delayed_group <> {} AND created_at > UTC_TIMESTAMP(3) - INTERVAL {} SECOND) {}
+         AND (SELECT cluster_id FROM raftsman_outbox_claim WHERE id = 1) = {}",
+        hex(waiting.scope),
+        waiting.retry_window.get() / 1000,
+        String::from_iter(undelayed),
+        hex(waiting.cluster)
+    )
 }
 
 /// The random id is compared too, because another row may have the sequence number after a failover of the database.
@@ -195,8 +218,16 @@ impl From<mysql_async::Error> for DatabaseError {
             mysql_async::Error::Server(error) if error.code == NO_SUCH_TABLE => {
                 DatabaseError::missing_table()
             }
-            mysql_async::Error::Server(error) => DatabaseError(error.message),
-            error => DatabaseError::of(&error),
+            mysql_async::Error::Server(error) => DatabaseError::new(error.message),
+            mysql_async::Error::Driver(
+                DriverError::NoClientSslFlagFromServer
+                | DriverError::UnknownAuthPlugin { .. }
+                | DriverError::CleartextPluginDisabled,
+            ) => DatabaseError { is_aborted_handshake: true, ..DatabaseError::of(&error) },
+            error => match DatabaseError::of_tls(&error) {
+                Some(error) => DatabaseError { is_aborted_handshake: true, ..error },
+                None => DatabaseError::of(&error),
+            },
         }
     }
 }

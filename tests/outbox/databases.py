@@ -53,6 +53,8 @@ class Server(abc.ABC):
     scheme: str
     #: The clause with which an insert sets the sequence number, as a restore does.
     overriding = ""
+    #: The statement that sets the next sequence number.
+    restart_sequence: str
 
     def __init__(self, binary: Path, folder: Path, port: int) -> None:
         self.binary, self.folder, self.port = binary, folder, port
@@ -80,6 +82,14 @@ class Server(abc.ABC):
     def connect(self, database: str | None = None) -> Connection: ...
 
     @abc.abstractmethod
+    def set_read_only(self, is_read_only: bool) -> None:
+        """Demotes or promotes the server, which leaves its connections open."""
+
+    @abc.abstractmethod
+    def present(self, certificate: Path, key: Path) -> None:
+        """Makes the server use this certificate for new connections."""
+
+    @abc.abstractmethod
     def crash_and_restart(self) -> None: ...
 
     @abc.abstractmethod
@@ -91,18 +101,27 @@ class Postgres(Server):
 
     scheme = "postgres"
     overriding = "OVERRIDING SYSTEM VALUE"
+    restart_sequence = "ALTER TABLE raftsman_outbox ALTER seq RESTART WITH {}"
 
     def __init__(self, binary: Path, folder: Path) -> None:
         super().__init__(binary, folder, int(os.environ["PGPORT"]))
         with self.connect() as sql:
-            data = Path(sql("SHOW data_directory")[0][0])
-            self.owner = data.stat().st_uid
-            for source, name in ((self.certificate, "server.crt"), (self.key, "server.key")):
-                os.chown(shutil.copy(source, data / name), self.owner, -1)
-            (data / "pg_hba.conf").write_text(f"host all postgres {HOST}/32 trust\nhost all drain {HOST}/32 scram-sha-256\n")
+            self.data = Path(sql("SHOW data_directory")[0][0])
+            self.owner = self.data.stat().st_uid
+            (self.data / "pg_hba.conf").write_text(f"host all postgres {HOST}/32 trust\nhost all drain {HOST}/32 scram-sha-256\n")
             sql(f"CREATE USER drain PASSWORD '{PASSWORD}'")
             sql("ALTER SYSTEM SET ssl = on")
+        self.present(self.certificate, self.key)
+
+    def present(self, certificate: Path, key: Path) -> None:
+        for source, name in ((certificate, "server.crt"), (key, "server.key")):
+            os.chown(shutil.copy(source, self.data / name), self.owner, -1)
         run(os.environ["POSTGRES_RESTART"])
+
+    def set_read_only(self, is_read_only: bool) -> None:
+        with self.connect() as sql:
+            sql(f"ALTER SYSTEM SET default_transaction_read_only = {is_read_only}")
+            sql("SELECT pg_reload_conf()")
 
     def connect(self, database: str | None = None) -> Connection:
         driver = pg8000.dbapi.connect("postgres", host=HOST, port=self.port, database=database, ssl_context=False)
@@ -139,26 +158,28 @@ class MySql(Server):
     """MySQL or MariaDB. Its defaults are the worst that the drain must cope with."""
 
     scheme = "mysql"
+    restart_sequence = "ALTER TABLE raftsman_outbox AUTO_INCREMENT = {}"
 
     def __init__(self, binary: Path, folder: Path, is_mariadb: bool) -> None:
         super().__init__(binary, folder, reserve_port())
         common = ["--no-defaults", f"--user={getpass.getuser()}", f"--datadir={folder}/data", "--innodb-flush-log-at-trx-commit=2"]
         self._command: Sequence[object] = [
             *("/usr/sbin/mariadbd" if is_mariadb else os.environ["MYSQLD"], *common, f"--bind-address={HOST}", f"--port={self.port}"),
-            *(f"--socket={folder}/socket", f"--ssl-cert={self.certificate}", f"--ssl-key={self.key}", "--max-allowed-packet=64M"),
-            *("--transaction-isolation=READ-UNCOMMITTED", "--autocommit=0"),
+            *(f"--socket={folder}/socket", "--max-allowed-packet=64M"),
+            *("--transaction-isolation=READ-UNCOMMITTED", "--autocommit=0", "--init-connect=SET NAMES latin1"),
             *([] if is_mariadb else ["--mysqlx=OFF", "--skip-log-bin"]),
         ]
         if is_mariadb:
             run("mariadb-install-db", *common, "--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve")
         else:
             run(os.environ["MYSQLD"], *common, "--initialize-insecure", timeout_seconds=180)
+        self._certificate = (f"--ssl-cert={self.certificate}", f"--ssl-key={self.key}")
         self._start()
         with self.connect() as sql:
             sql(f"CREATE USER drain IDENTIFIED BY '{PASSWORD}'")
 
     def _start(self) -> None:
-        self._process = Process(self.folder / "database.log", *self._command)
+        self._process = Process(self.folder / "database.log", *self._command, *self._certificate)
         with wait_until(self.connect, "the database starts", tolerate=CONNECTION_ERRORS, check=self._process.check_running):
             pass
 
@@ -166,7 +187,16 @@ class MySql(Server):
         sql = Connection(pymysql.connect(user="root", unix_socket=str(self.folder / "socket"), database=database, ssl_disabled=True))
         sql("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")
         sql("SET SESSION autocommit = 1")
+        sql("SET NAMES utf8mb4")
         return sql
+
+    def present(self, certificate: Path, key: Path) -> None:
+        self._certificate = (f"--ssl-cert={certificate}", f"--ssl-key={key}")
+        self.crash_and_restart()
+
+    def set_read_only(self, is_read_only: bool) -> None:
+        with self.connect() as sql:
+            sql(f"SET GLOBAL read_only = {int(is_read_only)}")
 
     def crash_and_restart(self) -> None:
         self.stop()

@@ -2,10 +2,14 @@
 
 Eight connections run 20,000 transactions, of which a third roll back. Each inserts an order and its job, so the table of orders shows
 which have committed, even if a connection broke during the commit. Every fault happens while transactions run.
+
+Every hundredth transaction also inserts two rows that share a task id, and differ in their kind. One of them must get a job, and the
+other must stay with its error.
 """
 
 import contextlib
 import dataclasses
+import json
 import queue
 import sys
 import tempfile
@@ -13,13 +17,14 @@ import threading
 from collections.abc import Callable
 from pathlib import Path
 
-from databases import CONNECTION_ERRORS, Server, running_server
+from databases import CONNECTION_ERRORS, Connection, Server, running_server
 from outbox_cluster import OutboxCluster, job, running
 from partition import PeerRelay
 from python_kit import exit_on_signals, reserve_port, wait_until
 
 TRANSACTIONS = 20_000
 CONNECTIONS = 8
+SHARED_EVERY = 100
 #: An unoptimised cluster on a busy host needs a part of this.
 DRAIN_TIMEOUT_SECONDS = 300
 
@@ -44,19 +49,29 @@ class Application:
 
     def _work(self) -> None:
         while True:
-            connection = wait_until(lambda: self.server.connect(self.database), "the database is back", tolerate=CONNECTION_ERRORS)
-            with contextlib.suppress(*CONNECTION_ERRORS), connection as sql:
+            with contextlib.suppress(*CONNECTION_ERRORS), contextlib.ExitStack() as stack:
+                connections: dict[str, Connection] = {}
                 while True:
                     number = self.numbers.get()
                     try:
-                        sql("BEGIN")
-                        sql.insert(job(str(number), node_group=("orders", "mail")[number % 2]))
-                        sql("INSERT INTO orders VALUES (%s)", number)
-                        sql("COMMIT" if number % 3 else "ROLLBACK")
-                        if number % 3:
-                            self.acknowledged.add(str(number))
+                        if self.database not in connections:
+                            connections[self.database] = stack.enter_context(self._connect())
+                        self._place_order(connections[self.database], number)
                     finally:
                         self.numbers.task_done()
+
+    def _connect(self) -> Connection:
+        return wait_until(lambda: self.server.connect(self.database), "the database is back", tolerate=CONNECTION_ERRORS)
+
+    def _place_order(self, sql: Connection, number: int) -> None:
+        sql("BEGIN")
+        sql.insert(job(str(number), node_group=("orders", "mail")[number % 2]))
+        if number % SHARED_EVERY == 0:
+            sql.insert(*(json.dumps({"task_id": f"shared-{number}", "node_group": "orders", "kind": kind}) for kind in ("ship", "bill")))
+        sql("INSERT INTO orders VALUES (%s)", number)
+        sql("COMMIT" if number % 3 else "ROLLBACK")
+        if number % 3:
+            self.acknowledged.add(str(number))
 
 
 class Faults:
@@ -102,18 +117,42 @@ class Faults:
         self.application.wait_until_left(count // 2)
         self.application.server.crash_and_restart()
 
+    def switch_over(self, count: int) -> None:
+        """The database is copied with rows in flight, and the old one keeps running. The cluster may drain those rows from both."""
+        self.drainer()
+        self.application.begin(count // 2)
+        self.application.wait_until_left(0)
+        server, old = self.application.server, self.application.database
+        with server.connect(old) as source, server.connect(new := create_database(server)) as target:
+            for row in source("SELECT seq, id, job, error FROM raftsman_outbox ORDER BY seq DESC"):
+                target(f"INSERT INTO raftsman_outbox (seq, id, job, error) {server.overriding} VALUES (%s, %s, %s, %s)", *row)
+            target(server.restart_sequence.format(10 * TRANSACTIONS))
+            target("INSERT INTO orders VALUES " + ", ".join(f"({number})" for (number,) in source("SELECT id FROM orders")))
+        self.application.database = new
+        self.application.begin(count - count // 2)
+        self.cluster.url_file.write_text(server.url(new))
+
     def schedule(self) -> list[Callable[[int], None]]:
         kills = [self.kill_leader, self.kill_leader_before_it_deletes]
-        return [*kills, self.partition_leader, *[*kills, self.crash_database] * 3, *kills]
+        return [*kills, self.partition_leader, self.switch_over, *[*kills, self.crash_database] * 3, *kills]
+
+
+def create_database(server: Server) -> str:
+    with server.connect(name := server.create_database()) as sql:
+        sql("CREATE TABLE orders (id integer PRIMARY KEY)")
+    return name
+
+
+def wait_until_drained(sql: Connection) -> None:
+    waiting = "SELECT 1 FROM raftsman_outbox WHERE error IS NULL LIMIT 1"
+    wait_until(lambda: not sql(waiting), "no row waits", timeout_seconds=DRAIN_TIMEOUT_SECONDS, pause_seconds=0.1)
 
 
 def main() -> None:
     exit_on_signals()
     binary, kind = Path(sys.argv[1]), sys.argv[2]
     with running_server(binary, kind) as server, tempfile.TemporaryDirectory(prefix="raftsman-outbox-") as folder:
-        database = server.create_database()
-        with server.connect(database) as sql:
-            sql("CREATE TABLE orders (id integer PRIMARY KEY)")
+        database = create_database(server)
         cluster = OutboxCluster(binary, Path(folder), server.url(database), 3)
         cluster.nodes = [dataclasses.replace(node, proxy_port=reserve_port()) for node in cluster.nodes]
         relay = PeerRelay({node.advertised_port: node.peer_port for node in cluster.nodes})
@@ -123,18 +162,22 @@ def main() -> None:
             for position, fault in enumerate(faults):
                 fault((TRANSACTIONS - application.begun) // (len(faults) - position))
                 application.wait_until_left(0)
-                with server.connect(database) as sql:
-                    wait_until(lambda: sql.rows_left() == 0, "the table is empty", timeout_seconds=DRAIN_TIMEOUT_SECONDS, pause_seconds=0.1)
+                with server.connect(application.database) as sql:
+                    wait_until_drained(sql)
                 print(f"{kind}: {fault.__name__}, after which {application.begun} transactions have ended", flush=True)
-            with server.connect(database) as sql:
+            with server.connect(application.database) as sql:
                 committed = {str(number) for (number,) in sql("SELECT id FROM orders")}
+                rejected = {json.loads(row)["task_id"] for (row,) in sql("SELECT job FROM raftsman_outbox")}
             submits = wait_until(cluster.submits, "the jobs are listed", tolerate=(OSError,))
     # A crash of the database breaks only the transactions that are running.
     assert application.acknowledged <= committed and len(committed) >= TRANSACTIONS * 0.66, len(committed)
+    shared = {f"shared-{number}" for number in committed if int(number) % SHARED_EVERY == 0}
     violations = {
-        "commits gave no job": committed - submits.keys(),
+        "commits gave no job": (committed | shared) - submits.keys(),
+        "rows of a shared task id vanished": shared - rejected,
+        "other rows were rejected": rejected - shared,
         "commits gave several jobs": {task_id for task_id, count in submits.items() if count > 1},
-        "rollbacks gave a job": submits.keys() - committed,
+        "rollbacks gave a job": submits.keys() - committed - shared,
     }
     if found := [f"{len(task_ids)} {problem}" for problem, task_ids in violations.items() if task_ids]:
         sys.exit(f"{kind}: {', '.join(found)}")

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from databases import Connection, Server
 from python_harness.cluster import Cluster, ClusterOptions, Node
 from python_kit import wait_until
 
@@ -31,9 +32,13 @@ class OutboxCluster(Cluster):
         self.kill(number)
         self.start_again(number)
 
-    def start_again(self, number: int) -> None:
+    def restart_with(self, *settings: str) -> None:
+        self.kill(0)
+        self.start_again(0, *(f"--set={setting}" for setting in settings))
+
+    def start_again(self, number: int, *flags: str) -> None:
         command: Any = self.jobtrackers[number].args
-        self.jobtrackers[number] = self.processes.spawn(self.nodes[number].name, *command, env=self._environment)
+        self.jobtrackers[number] = self.processes.spawn(self.nodes[number].name, *command, *flags, env=self._environment)
         self.processes.wait_for_port(self.nodes[number].client_port)
 
     def jobs(self) -> list[dict[str, Any]]:
@@ -67,6 +72,10 @@ class OutboxCluster(Cluster):
     def wait_for_alarm(self, rule: str) -> str:
         return wait_until(lambda: self.alarms().get(rule), f"{rule} is raised")
 
+    def passes_health_check(self, *flags: str) -> bool:
+        command = [str(self.binary), "--addr", self.addresses, "node", "check", *flags]
+        return subprocess.run(command, capture_output=True, env=self._environment, check=False, timeout=120).returncode == 0
+
     def doctor(self) -> str:
         """Returns the findings about the outbox. The command fails in any case, because the jobs have no worker."""
         command = [str(self.binary), "--addr", self.addresses, "--output", "json", "doctor"]
@@ -88,6 +97,19 @@ def running[C: Cluster](cluster: C) -> Iterator[C]:
 
 
 @contextlib.contextmanager
-def single_node(binary: Path, url: str) -> Iterator[OutboxCluster]:
-    with tempfile.TemporaryDirectory(prefix="raftsman-outbox-") as folder, running(OutboxCluster(binary, Path(folder), url, 1)) as cluster:
+def outbox_cluster(binary: Path, url: str, nodes: int = 1) -> Iterator[OutboxCluster]:
+    with tempfile.TemporaryDirectory(prefix="raftsman-outbox-") as name, running(OutboxCluster(binary, Path(name), url, nodes)) as cluster:
         yield cluster
+
+
+@contextlib.contextmanager
+def shop(server: Server) -> Iterator[tuple[OutboxCluster, Connection, str]]:
+    """Yields a single JobTracker that drains a new database, a connection to that database, and its name."""
+    name = server.create_database()
+    with outbox_cluster(server.binary, server.url(name)) as cluster, server.connect(name) as sql:
+        cluster.wait_for_state("draining")
+        yield cluster, sql, name
+
+
+def wait_until_empty(sql: Connection) -> None:
+    wait_until(lambda: sql.rows_left() == 0, "the table is empty")

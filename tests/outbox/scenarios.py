@@ -1,31 +1,23 @@
-"""Usage: scenarios.py RAFTSMAN DATABASE. Checks each rule of the outbox with a real database and a single JobTracker."""
+"""Usage: scenarios.py RAFTSMAN DATABASE. Checks each rule of the outbox with a real database.
+
+The rules about rows are here, and those about reaching the table are in connections.py.
+"""
 
 import base64
-import contextlib
 import json
-import signal
 import sys
+import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 
-from databases import Connection, Postgres, Server, running_server
-from outbox_cluster import OutboxCluster, job, single_node
-from python_kit import Process, exit_on_signals, reserve_port, run, wait_until
+import connections
+from databases import Server, running_server
+from outbox_cluster import job, shop, wait_until_empty
+from python_kit import Process, exit_on_signals, wait_until
 
 #: This is more than the drain reads at once.
 MANY = 1200
-
-
-@contextlib.contextmanager
-def shop(server: Server) -> Iterator[tuple[OutboxCluster, Connection, str]]:
-    name = server.create_database()
-    with single_node(server.binary, server.url(name)) as cluster, server.connect(name) as sql:
-        yield cluster, sql, name
-
-
-def wait_until_empty(sql: Connection) -> None:
-    wait_until(lambda: sql.rows_left() == 0, "the table is empty")
 
 
 def commit_gives_one_job_in_any_order_and_rollback_none(server: Server) -> None:
@@ -78,7 +70,7 @@ def rejected_row_stays_with_its_error_and_blocks_nothing(server: Server) -> None
         for (error,), expected in zip(sql("SELECT error FROM raftsman_outbox ORDER BY seq"), rejected.values(), strict=True):
             assert expected in error, error
         assert cluster.metrics(cluster.nodes[0])['raftsman_outbox_rejected_rows{outbox="shop"}'] == len(rejected)
-        assert cluster.doctor() == "wrong: n0 drains it with a lag of 0 s; rejected rows: 8"
+        assert cluster.doctor() == "wrong: n0 drains it with a lag of 0 s; rejected rows: at least 8"
 
         cluster.output("gate", "set", "exports", "--node-group", "orders", "--concurrency", "1")
         sql("DELETE FROM raftsman_outbox WHERE error NOT LIKE '%GATE_NOT_FOUND%'")
@@ -126,70 +118,61 @@ def row_that_outlives_its_submit_gives_no_second_job(server: Server) -> None:
         cluster.wait_for_submits("first", "second")
 
 
-def second_cluster_takes_nothing_until_the_claim_moves(server: Server) -> None:
-    with shop(server) as (first, sql, name):
-        first.wait_for_state("draining")
-        with single_node(server.binary, server.url(name)) as second:
-            first.kill(0)
-            sql.insert(job("waits"))
-            assert "raftsman outbox claim" in second.wait_for_alarm("outbox_claimed")
-            assert second.doctor() == "wrong: another cluster has claimed its table"
-            assert (second.submits(), sql.rows_left()) == ({}, 1)
-            first.start_again(0)
-            wait_until_empty(sql)
+def row_merges_only_into_a_job_that_does_its_work(server: Server) -> None:
+    def row(**fields: object) -> str:
+        return json.dumps({"task_id": "order", "node_group": "orders", "kind": "ship", "payload": {"a": 1, "b": 2}, **fields})
 
-            second.output("outbox", "claim", "--url-file", second.url_file)
-            sql.insert(job("later"))
-            second.wait_for_submits("later")
-            first.wait_for_alarm("outbox_claimed")
-            assert first.submits() == {"waits": 1}
+    merged = [row(), row(payload={"b": 2, "a": 1}), row(payload="other", on_conflict="IGNORE")]
+    rejected = [row(kind="bill"), row(payload="other"), row(params={"a": "b"}), row(secret_params={"a": "b"})]
+    rejected.append(row(kind="bill", on_conflict="IGNORE"))
+    with shop(server) as (cluster, sql, _):
+        sql.insert(row(), *merged, *rejected)
+        wait_until(lambda: sql("SELECT count(*), count(error) FROM raftsman_outbox") == [(5, 5)], "only the rejected rows are left")
+        assert sql("SELECT job FROM raftsman_outbox WHERE error LIKE '%JOB_EXISTS%' ORDER BY seq") == [(each,) for each in rejected]
+        [first] = cluster.jobs()
 
-
-def all_development_clusters_share_one_claim(server: Server) -> None:
-    name = server.create_database()
-    with server.connect(name) as sql:
-        for task_id in ("one", "two"):
-            sql.insert(job(task_id, node_group="default", kind="echo", payload="hello"))
-            with Process(server.folder / "dev.log", server.binary, "dev", "--port", "0", "--outbox", server.url(name)) as dev:
-                address = dev.wait_for_output(r"^ *JobTrackers .*?(\S+)$")[1]
-                wait_until_empty(sql)
-                assert "hello" in run(server.binary, "--addr", address, "job", "wait", "--task-id", task_id)
-                dev.stop(signal.SIGTERM)
-        assert sql("SELECT cluster_id FROM raftsman_outbox_claim") == [("dev",)]
+        cluster.output("job", "cancel", first["job_id"])
+        sql("UPDATE raftsman_outbox SET error = NULL WHERE job = %s", rejected[0])
+        sql.insert(row(task_id=""), row(task_id=""))
+        wait_until(lambda: sql.rows_left() == len(rejected) - 1, "three more rows are submitted")
+        assert [each["spec"]["kind"] for each in cluster.jobs()] == ["ship", "bill", "ship", "ship"]
 
 
-def failures_are_reported_without_the_password_and_tls_is_verified(server: Server) -> None:
-    name, other_ca = server.create_database(), server.folder / "other"
-    other_ca.mkdir()
-    run(server.binary, "tls", "ca", "create", "--directory", other_ca)
-    failures = {
-        server.url(name, port=reserve_port()): "refused",
-        server.url(name).replace("hunter2", "hunter2x"): "drain",
-        server.url(name, host="localhost", query=f"?sslrootcert={other_ca}/ca.pem"): "certificate",
-        server.url(name, query=f"?sslrootcert={server.ca_file}"): "not valid for name",
-        server.url(name, host="localhost", query="?sslmode=require"): "parameter sslrootcert",
-    }
-    with single_node(server.binary, next(iter(failures))) as cluster, server.connect(name) as sql:
-        sql.insert(job("waits"))
-        for url, expected in failures.items():
-            cluster.url_file.write_text(url)
-            cluster.jobtrackers[0].wait_for_output(f"cannot drain the outbox.*{expected}")
-        assert "hunter2" not in cluster.wait_for_alarm("outbox_unreachable") + cluster.jobtrackers[0].output()
-        assert cluster.doctor() == "wrong: n0 cannot use its URL or its database"
-        assert cluster.submits() == {}
-        cluster.url_file.write_text(server.url(name, host="localhost", query=f"?sslmode=verify-full&sslrootcert={server.ca_file}"))
-        cluster.wait_for_submits("waits")
+def row_gets_its_own_job_after_a_cancelled_one(server: Server) -> None:
+    row = json.dumps({"task_id": "order", "node_group": "orders", "kind": "ship"})
+    with shop(server) as (cluster, sql, _), tempfile.TemporaryDirectory() as folder:
+        script = f"trap '' TERM; echo >> {folder}/starts; until [ -e {folder}/end ]; do sleep 0.1; done"
+        worker = ("--addr", cluster.addresses, "tasktracker", "run", "-g", "orders", "--runner", "shell", "--command", script)
+        with Process(server.folder / "worker.log", server.binary, *worker):
+            sql.insert(row)
+            wait_until(Path(folder, "starts").exists, "the first job runs")
+            cluster.output("job", "cancel", cluster.jobs()[0]["job_id"])
+            sql.insert(row, job("later", node_group="mail"))
+            wait_until(lambda: "later" in cluster.submits(), "the row behind it is submitted")
+            Path(folder, "end").touch()
+            wait_until(lambda: Path(folder, "starts").read_text() == "\n\n", "the second job runs")
 
 
-def drain_works_through_pgbouncer(server: Server) -> None:
-    assert isinstance(server, Postgres)
-    name = server.create_database()
-    with server.pgbouncer() as port, single_node(server.binary, server.url(name, port=port)) as cluster, server.connect(name) as sql:
-        sql.insert(job("small"), job("large", payload="x" * 100_000), "{")
-        cluster.wait_for_submits("small", "large")
-        cluster.wait_for_alarm("outbox_rejected")
-        assert sql.rows_left() == 1
-        assert "cannot drain" not in cluster.jobtrackers[0].output()
+def star_allows_all_but_scripts_and_a_new_scope_retries_recent_rows(server: Server) -> None:
+    call = {"kind": "raftsman.http", "payload": {"url": "https://shop.example/"}}
+    unnamed = [
+        job("shell", kind="sh", payload="true"),
+        job("python", kind="python"),
+        job("step", kind="workflow", steps=[{"name": "a", "command": "true"}]),
+        job("spawn", may_spawn=[{"kind": "sh"}]),
+        job("script"),
+    ]
+    with shop(server) as (cluster, sql, _):
+        cluster.call("jobs", json.loads(job("script", kind="sh", payload="true")))
+        sql.insert(job("old", kind="digest"), job("new", kind="digest"), job("bank", node_group="bank"), job("call", **call), *unnamed)
+        wait_until(lambda: not sql("SELECT 1 FROM raftsman_outbox WHERE error IS NULL"), "all rows are rejected")
+        sql("UPDATE raftsman_outbox SET created_at = '2020-01-01' WHERE job = %s", job("old", kind="digest"))
+
+        cluster.restart_with("outbox.node_groups=shop=*", "outbox.kinds=shop=*+raftsman.http", "auth.script_kinds=python")
+        sql.insert(job("last", kind="invented", failure_handler="invented.failed"))
+        wait_until(lambda: "last" in cluster.submits(), "the last row is submitted", tolerate=(OSError,))
+        cluster.wait_for_submits("script", "new", "bank", "call", "last")
+        assert len(sql("SELECT 1 FROM raftsman_outbox WHERE error IS NOT NULL")) == 1 + len(unnamed)
 
 
 SCENARIOS: list[Callable[[Server], None]] = [
@@ -198,9 +181,9 @@ SCENARIOS: list[Callable[[Server], None]] = [
     rejected_row_stays_with_its_error_and_blocks_nothing,
     full_node_group_delays_only_its_own_rows_and_keeps_their_order,
     row_that_outlives_its_submit_gives_no_second_job,
-    second_cluster_takes_nothing_until_the_claim_moves,
-    all_development_clusters_share_one_claim,
-    failures_are_reported_without_the_password_and_tls_is_verified,
+    row_merges_only_into_a_job_that_does_its_work,
+    row_gets_its_own_job_after_a_cancelled_one,
+    star_allows_all_but_scripts_and_a_new_scope_retries_recent_rows,
 ]
 
 
@@ -208,7 +191,7 @@ def main() -> None:
     exit_on_signals()
     binary, kind = Path(sys.argv[1]), sys.argv[2]
     with running_server(binary, kind) as server:
-        for scenario in SCENARIOS + ([drain_works_through_pgbouncer] if kind == "postgres" else []):
+        for scenario in SCENARIOS + connections.scenarios_for(server):
             began = time.monotonic()
             scenario(server)
             print(f"{kind}: {scenario.__name__}: ok after {time.monotonic() - began:.1f} s", flush=True)

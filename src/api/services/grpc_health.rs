@@ -1,9 +1,9 @@
 //! The standard gRPC health service, for load balancers and `grpc_health_probe`. It reports the same status
-//! as `/readyz`.
+//! as `/readyz`, and that of the outboxes under a name of their own.
 
 use std::time::Duration;
 
-use raftsman_jobtracker::JobTracker;
+use raftsman_jobtracker::{JobTracker, OutboxOptions, OutboxState};
 use tokio::sync::watch;
 use tokio_stream::StreamExt;
 use tokio_stream::adapters::Map;
@@ -14,6 +14,7 @@ use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use crate::common::readiness;
+use crate::outbox::HEALTH_SERVICE;
 
 /// The empty name stands for the whole node. The others are the services that need a leader.
 const SERVICES: [&str; 6] = [
@@ -49,6 +50,9 @@ impl Health for Readiness {
         &self,
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
+        if request.get_ref().service == HEALTH_SERVICE {
+            return to_response(outbox_status(&self.tracker)).map(Response::new);
+        }
         check_service_name(request.get_ref())?;
         to_response(serving_status(&self.tracker)).map(Response::new)
     }
@@ -75,6 +79,21 @@ fn serving_status(tracker: &JobTracker) -> ServingStatus {
     match readiness::why_not_ready(tracker) {
         None => ServingStatus::Serving,
         Some(_) => ServingStatus::NotServing,
+    }
+}
+
+/// Without a leader nothing is drained, so a node that is not ready fails too.
+fn outbox_status(tracker: &JobTracker) -> ServingStatus {
+    let is_healthy = |options: &OutboxOptions| {
+        let statuses = tracker.outboxes().lock();
+        statuses
+            .get(&options.name)
+            .is_some_and(|status| matches!(status.state, OutboxState::Draining | OutboxState::Standby))
+    };
+    match &tracker.options().outboxes[..] {
+        [] => ServingStatus::Serving,
+        outboxes if outboxes.iter().all(is_healthy) => serving_status(tracker),
+        _ => ServingStatus::NotServing,
     }
 }
 

@@ -1,4 +1,4 @@
-//! Checks that all JobTrackers have the same outboxes, and that the leader drains each of them.
+//! Checks that all JobTrackers have the same outboxes, that the leader drains each of them, and that the others could.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,6 +44,14 @@ pub(super) fn findings(pages: &[(&str, String)]) -> Vec<Finding> {
                 fix,
             ));
         }
+        if reports.iter().all(|report| report.state == "standby") {
+            findings.push(Finding::failed(
+                CHECK,
+                name,
+                "no JobTracker drains it",
+                "check that the cluster has a leader with this outbox",
+            ));
+        }
         findings.extend(reports.iter().filter_map(|report| check_state(name, report)));
     }
     findings
@@ -63,11 +71,19 @@ fn check_state(name: &str, &Report { node, state, metrics, .. }: &Report<'_>) ->
         "claimed" => {
             ("another cluster has claimed its table".into(), "check its URL, or run `raftsman outbox claim`")
         }
+        "connecting" => {
+            (format!("{node} has not reached its database yet"), "run the check again in ten seconds")
+        }
+        "standby" => {
+            return Some(Finding::passed(CHECK, name, format!("{node} could drain it as the leader")));
+        }
         "draining" => {
             let [lag, lag_max, rejected] = ["lag_seconds", "lag_max_seconds", "rejected_rows"]
                 .map(|metric| max_sample(metrics, &format!("raftsman_outbox_{metric}{{outbox=\"{name}\"}}")));
             let (lag, lag_max, rejected) = (lag?, lag_max?, rejected?);
-            let found = format!("{node} drains it with a lag of {lag:.0} s; rejected rows: {rejected}");
+            let bound = if rejected > 0.0 { "at least " } else { "" };
+            let found =
+                format!("{node} drains it with a lag of {lag:.0} s; rejected rows: {bound}{rejected}");
             if rejected > 0.0 {
                 (
                     found,
@@ -102,7 +118,12 @@ mod tests {
     fn outbox_passes_only_if_all_jobtrackers_agree_and_the_leader_keeps_up() {
         assert_eq!(
             shown(&findings(&[("n1", page("draining", "a", 1)), ("n2", page("standby", "a", 0))])),
-            "outbox | shop | ok | n1 drains it with a lag of 1 s; rejected rows: 0"
+            "outbox | shop | ok | n1 drains it with a lag of 1 s; rejected rows: 0\n\
+             outbox | shop | ok | n2 could drain it as the leader"
+        );
+        assert_eq!(
+            shown(&findings(&[("n2", page("standby", "a", 0))])),
+            "outbox | shop | wrong | no JobTracker drains it\noutbox | shop | ok | n2 could drain it as the leader"
         );
         assert_eq!(
             shown(&findings(&[

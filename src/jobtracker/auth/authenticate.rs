@@ -194,11 +194,7 @@ impl JobTracker {
 
     /// The limits on the jobs that a caller may touch; `None` if there are none.
     pub fn guard_of(&self, caller: &Caller) -> Option<Guard> {
-        self.guard_for(caller.role, &caller.scope)
-    }
-
-    /// Like [`JobTracker::guard_of`], for a caller that presents no token.
-    pub fn guard_for(&self, role: Role, scope: &Scope) -> Option<Guard> {
+        let (role, scope) = (caller.role, &caller.scope);
         let is_forbidden = |kind: &&_| role != Role::Admin && !scope.kinds.contains(*kind);
         let script_kinds = self.options().script_kinds.iter().filter(is_forbidden).cloned().collect();
         Some(Guard { scope: scope.clone(), script_kinds }).filter(|guard| *guard != Guard::default())

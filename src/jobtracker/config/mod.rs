@@ -220,11 +220,12 @@ settings! {
     /// JobTrackers.
     [outbox] OutboxSettings {
         /// The outboxes, each as `NAME=FILE`. The file holds the URL of a PostgreSQL, MySQL or MariaDB database,
-        /// and is read for each connection.
+        /// and a change to it takes effect without a restart.
         url_files: Vec<String> = Vec::new(),
-        /// The node groups that each outbox may submit to, as `NAME=GROUP+GROUP`. Every outbox needs an entry.
+        /// The node groups that each outbox may submit to, as `NAME=GROUP+GROUP`, or `NAME=*` for all. Every outbox needs an entry.
         node_groups: Vec<String> = Vec::new(),
-        /// The kinds that each outbox may submit, as `NAME=KIND+KIND`. Every outbox needs an entry.
+        /// The kinds that each outbox may submit, as `NAME=KIND+KIND`. `*` stands for all kinds but `sh`, `raftsman.http` and
+        /// `auth.script_kinds`, which must be named. Every outbox needs an entry.
         kinds: Vec<String> = Vec::new(),
         /// Raises `outbox_lag` when the first row of an outbox has waited this long.
         lag_max: Millis = crate::node_state::outboxes::OutboxOptions::LAG_MAX_DEFAULT,

@@ -68,7 +68,7 @@ fn scope_part<T: FromStr<Err = FieldError> + Ord>(
     let parse_list = |name: &OutboxName| {
         let list = lists
             .get(name)
-            .ok_or_else(|| format!("has no entry for outbox {name}; add {name}=FIRST+SECOND"))?;
+            .ok_or_else(|| format!("has no entry for outbox {name}; add {name}=FIRST+SECOND, or {name}=*"))?;
         if list.contains(',') {
             return Err(format!("has a comma for outbox {name}; separate the values with +"));
         }
@@ -139,7 +139,7 @@ mod tests {
         ];
         let errors = cases.map(|(files, groups, kinds)| parsed(files, groups, kinds).unwrap_err() + "\n");
         expect_test::expect![[r#"
-            outbox.node_groups: has no entry for outbox shop; add shop=FIRST+SECOND
+            outbox.node_groups: has no entry for outbox shop; add shop=FIRST+SECOND, or shop=*
             outbox.kinds: has a value for outbox shop that is empty; give 1 to 64 printable characters
             outbox.kinds: has a comma for outbox shop; separate the values with +
             outbox.node_groups: names outbox bank, which is not in outbox.url_files

@@ -1,7 +1,6 @@
 //! The metrics of outboxes. `raftsman doctor` reads them too.
 
 use metrics::{counter, gauge};
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::seconds;
 use crate::JobTracker;
@@ -11,8 +10,7 @@ pub(super) fn record(tracker: &JobTracker) {
     for outbox in &tracker.options().outboxes {
         let status = statuses.get(&outbox.name).cloned().unwrap_or_default();
         let name = ("outbox", outbox.name.to_string());
-        let scope = serde_json::json!([outbox.scope.groups, outbox.scope.kinds]).to_string();
-        let scope = format!("{:016x}", xxh3_64(scope.as_bytes()));
+        let scope = outbox.scope_hash(&tracker.options().script_kinds);
         gauge!(
             "raftsman_outbox_info",
             &[name.clone(), ("state", status.state.as_str().into()), ("scope", scope)]

@@ -19,7 +19,7 @@ pub fn is_certificate_rejected(error: &(dyn std::error::Error + 'static)) -> boo
 }
 
 /// Describes a handshake error. In the result, "it" refers to the other side of the connection.
-pub(super) fn describe(error: &io::Error) -> String {
+pub fn describe(error: &io::Error) -> String {
     let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
         return match error.kind() {
             io::ErrorKind::UnexpectedEof => "it closed the connection during the handshake".into(),
@@ -48,6 +48,9 @@ fn describe_certificate_error(problem: &CertificateError) -> String {
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
             "its certificate is not valid yet; compare the clocks".into()
         }
+        CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
+            "its certificate has no subject alternative name".into()
+        }
         CertificateError::NotValidForNameContext { expected, presented } => {
             // rustls formats each name as `DnsName("n1")` or `IpAddress(10.0.0.1)`.
             let bare = |name: &String| {
@@ -57,7 +60,13 @@ fn describe_certificate_error(problem: &CertificateError) -> String {
             let names: Vec<String> = presented.iter().map(bare).collect();
             format!("its certificate is for {}, not for {}", names.join(", "), expected.to_str())
         }
-        CertificateError::Other(inner) => inner.0.to_string(),
+        CertificateError::Other(inner) => match inner.0.downcast_ref() {
+            Some(webpki::Error::CaUsedAsEndEntity) => "its certificate is self-signed or that of a CA".into(),
+            Some(webpki::Error::UnsupportedCertVersion) => {
+                "its certificate is older than X.509 version 3".into()
+            }
+            _ => inner.0.to_string(),
+        },
         other => format!("its certificate was rejected: {other}"),
     }
 }

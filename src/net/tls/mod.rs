@@ -35,9 +35,13 @@ pub use dial::{ConnectionSecurityError, Connector, Dialer};
 #[cfg(feature = "server")]
 pub use files::ActiveCertificate;
 pub use files::{Files, TlsError};
+#[cfg(feature = "server")]
+pub use handshake_error::describe as describe_handshake_error;
 #[cfg(feature = "node")]
 pub use handshake_error::is_certificate_rejected;
 pub use names::Names;
+#[cfg(feature = "server")]
+pub use pem::certificates;
 pub use port::{Incoming, Port};
 #[cfg(feature = "server")]
 pub use trust::random;

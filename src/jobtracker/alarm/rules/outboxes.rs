@@ -24,13 +24,17 @@ pub(super) fn check(findings: &mut Findings<'_>, options: &OutboxOptions, status
             );
             raise(AlarmRule::OutboxClaimed, 1, text);
         }
-        OutboxState::Standby | OutboxState::Draining => {}
+        OutboxState::Connecting | OutboxState::Standby | OutboxState::Draining => {}
     }
     let Some(survey) = &status.survey else { return };
     if let Some((sequence, error)) = &survey.first_rejected {
+        let count = if survey.is_partial {
+            format!("at least {}", survey.rejected)
+        } else {
+            format!("{} in all", survey.rejected)
+        };
         let text = format!(
-            "outbox {name} has rejected rows ({} in all); row {sequence}: {}; correct them and set error to NULL, or delete them",
-            survey.rejected,
+            "outbox {name} has rejected rows ({count}); row {sequence}: {}; correct them and set error to NULL, or delete them",
             one_line(error)
         );
         raise(AlarmRule::OutboxRejected, integer(survey.rejected), text);
@@ -45,5 +49,5 @@ pub(super) fn check(findings: &mut Findings<'_>, options: &OutboxOptions, status
 }
 
 fn one_line(text: &str) -> String {
-    truncate_utf8(text.replace(char::is_control, " "), ALARM_TEXT_BYTES_MAX / 2)
+    truncate_utf8(text.replace(char::is_control, " "), ALARM_TEXT_BYTES_MAX * 2 / 3)
 }
