@@ -2,7 +2,7 @@
 import { invalidArgument } from "./errors.js";
 import { type Fields, snakeCase } from "./http/json.js";
 import { type Breaker, EXCLUSIVE_OPTIONS, type GateLimits, hasSecretSteps, type JobOptions } from "./options.js";
-import { formatDuration } from "./time.js";
+import { formatDuration, parseMilliseconds } from "./time.js";
 
 /** One function for each option, which returns the fields that the option sets. */
 export type Encoders<Options> = { [Name in keyof Options]-?: (value: NonNullable<Options[Name]>) => Fields };
@@ -22,7 +22,7 @@ const JOB_ENCODERS: Encoders<JobOptions> = {
   priority: (priority) => ({ priority }),
   contentType: (content_type) => ({ content_type }),
   at: (time) => ({ trigger_time: timestamp(time) }),
-  delay: (delay) => ({ trigger_delay: duration(delay) }),
+  delay: (delay) => ({ trigger_delay: duration(isNegative(delay) ? 0 : delay) }),
   cron: (cron) => ({ cron: typeof cron === "string" ? { expression: cron } : message(cron) }),
   every: (every) => ({
     repeat: message(
@@ -138,6 +138,11 @@ export function message(value: object): Fields {
 
 function duration(value: number | string): string {
   return value === null ? value : formatDuration(value);
+}
+
+/** Text that is not a duration is left for the cluster to reject. */
+function isNegative(value: number | string): boolean {
+  return typeof value === "string" ? value.startsWith("-") && !Number.isNaN(parseMilliseconds(value.slice(1))) : value < 0;
 }
 
 function timestamp(time: Date): string {

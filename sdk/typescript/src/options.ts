@@ -27,7 +27,7 @@ export interface JobOptions {
 
   /** Runs the job once, no earlier than this time. A job has at most one of `at`, `delay`, `cron` and `every`. */
   at?: Date;
-  /** Runs the job once, after this delay. */
+  /** Runs the job once, after this delay. A negative one means now. */
   delay?: Duration;
   /** Runs the job on a cron schedule, such as `0 30 2 * * ?`. */
   cron?: string | CronSchedule;

@@ -6,7 +6,7 @@ import type { JobDefinition } from "./definition.js";
 import { type Encoders, encodeOptions, message } from "./encode.js";
 import type { Fields } from "./http/json.js";
 import { hasSecretSteps, type JobOptions, withDefaults } from "./options.js";
-import type { Duration } from "./time.js";
+import { type Duration, formatDuration } from "./time.js";
 
 /** A template for the child jobs of a workflow. Create one with {@link step}. */
 export interface Step<Result = unknown> {
@@ -103,7 +103,7 @@ const LINK_ENCODERS: Encoders<StepLinks> = {
   payloadFrom: (source) => ({ payload_from: stepName(source) }),
   itemsFrom: (source) => ({ items_from: stepName(source) }),
   eachItem: (each_item) => (each_item ? { each_item } : {}),
-  delay: (delay) => ({ delay: encodeOptions({ delay }).trigger_delay }),
+  delay: (delay) => ({ delay: delay === null ? null : formatDuration(delay) }),
   approval: (approval) => ({ approval }),
   approvers: (approvers) => (approvers.length > 0 ? { approval: true, approvers } : {}),
   signal: (signal) => ({ signal }),

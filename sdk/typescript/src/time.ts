@@ -24,17 +24,17 @@ let latest: { text: string; ms: number } | undefined;
 /** Converts a duration to milliseconds. */
 export function milliseconds(duration: Duration): number {
   if (latest && duration === latest.text) return latest.ms;
-  let total = typeof duration === "number" ? duration : Number.NaN;
-  if (typeof duration === "string" && /^\s*([\d.]+\s*[a-zµ]+\s*)+$/.test(duration)) {
-    const parts = [...duration.matchAll(/([\d.]+)\s*([a-zµ]+)/g)];
-    total = parts.reduce(
-      (sum, [, count, unit = ""]) => sum + Number(count) * (UNITS.find(([name]) => name.test(unit))?.[1] ?? Number.NaN),
-      0,
-    );
-  }
+  const total = typeof duration === "number" ? duration : parseMilliseconds(duration);
   if (!(total >= 0)) throw new RangeError(`invalid duration "${duration}"; use milliseconds, or a string such as "30s" or "1h30m"`);
   if (typeof duration === "string") latest = { text: duration, ms: total };
   return total;
+}
+
+/** Returns `NaN` for anything but the text of a duration. */
+export function parseMilliseconds(text: unknown): number {
+  if (typeof text !== "string" || !/^\s*([\d.]+\s*[a-zµ]+\s*)+$/.test(text)) return Number.NaN;
+  const parts = [...text.matchAll(/([\d.]+)\s*([a-zµ]+)/g)];
+  return parts.reduce((sum, [, count, unit = ""]) => sum + Number(count) * (UNITS.find(([name]) => name.test(unit))?.[1] ?? Number.NaN), 0);
 }
 
 /** Converts a duration to the API's format. The cluster validates it. */

@@ -119,6 +119,7 @@ describe("a value that JSON would drop or change is rejected", () => {
   rejects("expectedRevision", ({ job }) => job.update({}, { expectedRevision: Number.NaN }));
   rejects("shards", () => step("s", echo, { shards: Number.NaN }));
   rejects("delay", ({ client }) => client.submit(echo, 1, { delay: Number.NaN }));
+  rejects("delay", ({ client }) => client.submit(echo, 1, { delay: -Infinity }));
   rejects("gate.concurrency", ({ client }) => client.submit(echo, 1, { gate: { name: "g", concurrency: Number.NaN } }));
   rejects("weight", ({ client }) => client.gates().setKey("g", "k", { weight: Infinity }));
   rejects("every.count", ({ client }) => client.submit(echo, 1, { every: { interval: "1h", count: Number.NaN } }));

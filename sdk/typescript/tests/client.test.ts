@@ -225,3 +225,19 @@ describe("a client", { concurrency: true }, () => {
     await assert.rejects(client.job("42.0").wait(), { reason: "CLIENT_CLOSED" });
   });
 });
+
+it("a negative delay means now, in a submit, an update and an outbox row", async (t) => {
+  const { client, newWorker } = fixture(t);
+  const late = defineJob("late");
+  await newWorker()
+    .handle(late, () => "done")
+    .start();
+  for (const delay of [-0.5, -60_000, "-5m"]) {
+    assert.equal(await (await client.submit(late, undefined, { delay })).result(), "done");
+    const waiting = await client.submit(late, undefined, { delay: "1d" });
+    await waiting.update({ delay });
+    assert.equal(await waiting.result(), "done");
+    assert.equal(JSON.parse(await client.outboxJson(late, undefined, { delay })).trigger_delay, "0ms");
+  }
+  await assert.rejects(client.submit(late, undefined, { delay: "-soon" }), { fields: ["trigger_delay"] });
+});

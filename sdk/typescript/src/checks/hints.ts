@@ -18,7 +18,7 @@ const BULLMQ_EQUIVALENTS = new Map(
     lockDuration: STALLED,
     lockRenewTime: STALLED,
     stalledInterval: STALLED,
-    maxStalledCount: STALLED,
+    maxStalledCount: "use the job option reclaimsMax",
     useWorkerThreads: "use handleIsolated, which runs the handler in a child process",
     settings: "throw Later for a custom backoff",
     telemetry: "use middleware",

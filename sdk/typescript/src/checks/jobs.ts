@@ -58,7 +58,7 @@ export const JOB_CHECKS: is.Checks<JobOptions> = is.allNullable({
   priority: is.integer,
   contentType: is.string,
   at: is.date,
-  delay: is.duration,
+  delay: is.delay,
   cron: is.objectOf<CronSchedule>(
     { expression: is.string, timeZone: is.string, dst: is.string, calendar: is.string, shift: is.integer },
     is.string,

@@ -4,7 +4,7 @@
  */
 import { invalidArgument } from "../errors.js";
 import type { Fields } from "../http/json.js";
-import { milliseconds } from "../time.js";
+import { parseMilliseconds } from "../time.js";
 
 /** Returns the problem, if there is one. The text shows no value that could be secret. */
 type Rule = (value: never, job: Fields) => string | false | undefined;
@@ -107,11 +107,7 @@ function at(job: Fields, path: string): unknown {
 
 /** The addition corrects the rounding error of a decimal fraction. */
 function wholeMs(text: unknown): number {
-  try {
-    return Math.trunc(milliseconds(text as string) + 0.001);
-  } catch {
-    return Number.NaN;
-  }
+  return Math.trunc(parseMilliseconds(text) + 0.001);
 }
 
 function report(field: string, problem: ReturnType<Rule>): void {

@@ -52,6 +52,12 @@ export const duration = satisfying(
   (value) => typeof value === "string" || (Number.isFinite(value) && (value as number) >= 0),
 );
 
+/** Like `duration`, but a delay that was computed from a time in the past is negative. */
+export const delay = satisfying(
+  'a finite number of milliseconds, or a string such as "30s"',
+  (value) => typeof value === "string" || Number.isFinite(value),
+);
+
 export function integerFrom(min: number): Check {
   return satisfying(`an integer from ${min}`, (value) => Number.isSafeInteger(value) && (value as number) >= min);
 }
