@@ -33,7 +33,7 @@ import org.springframework.core.env.Environment;
 /** Creates the Raftsman beans. A {@link JobClient} or {@link TaskTracker} bean of the application takes precedence. */
 @AutoConfiguration
 @EnableConfigurationProperties(RaftsmanProperties.class)
-@Import({ObservabilityConfiguration.class, OutboxSetting.class, RunnerPostProcessor.class})
+@Import({ObservabilityConfiguration.class, OutboxSetting.class, RunnerPostProcessor.class, UnknownProperties.class})
 public class RaftsmanAutoConfiguration implements BeanFactoryAware {
     private ConfigurableListableBeanFactory beanFactory;
     private RunnerBeans runners;
@@ -47,7 +47,6 @@ public class RaftsmanAutoConfiguration implements BeanFactoryAware {
     @Override
     public void setBeanFactory(BeanFactory beanFactory) {
         this.beanFactory = (ConfigurableListableBeanFactory) beanFactory;
-        GuessedProperties.warn(beanFactory.getBean(Environment.class));
     }
 
     private RunnerBeans runners() {

@@ -144,14 +144,12 @@ class FurtherGroupsTest {
     }
 
     @Test
-    void unservedGroupAndGuessedPropertyAreNamed(CapturedOutput output) {
+    void unservedGroupIsNamed(CapturedOutput output) {
         application
-                .withPropertyValues("mail=unserved", "raftsman.tasktracker.queues[0]=unserved")
+                .withPropertyValues("mail=unserved")
                 .run(context -> Awaitility.await()
                         .atMost(Duration.ofMinutes(1))
                         .until(() -> output.getAll().contains(GROUPS + "unserved.concurrency")));
-        assertThat(output)
-                .contains("ignores the property raftsman.tasktracker.queues; use " + GROUPS + "NAME.concurrency");
     }
 
     @Test
