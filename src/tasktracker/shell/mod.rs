@@ -12,11 +12,14 @@
 #[cfg(target_os = "linux")]
 mod channel;
 pub mod checkpoints;
+mod checks;
 mod input_cache;
 #[cfg(target_os = "linux")]
 mod leftovers;
 mod marker;
 mod output;
+#[cfg(test)]
+mod plain_shell_tests;
 mod process_tree;
 mod quoted_script;
 mod run;
@@ -27,6 +30,7 @@ mod strict;
 mod supervisor;
 #[cfg(target_os = "linux")]
 mod supervisor_pool;
+mod syntax;
 mod withheld_inputs;
 mod workflow_files;
 
@@ -225,6 +229,10 @@ impl ShellRunner {
             Some(_) => format!("cannot run the script's interpreter {}", program.program),
             None => format!("cannot run {}", program.program),
         };
+        // Bash quotes a command together with the checks that were added to it.
+        let is_secret = context.push.secret_payload();
+        let filter =
+            is_secret.then(|| QuoteFilter::new(&[script, program.arguments.concat().as_bytes()].concat()));
         let marker = RunMarker::create(context.tasktracker());
         let workflow_files = WorkflowFiles::prepare(marker.directory(), &context, script).await?;
         environment.extend(workflow_files.variables());
@@ -243,7 +251,6 @@ impl ShellRunner {
         let mut run = CommandRun::new(started.with_context(|| cannot_run.clone())?, context.clone());
         let (mut output, logger) = (CapturedOutput::empty(), context.biz_logger());
         let processes = {
-            let filter = context.push.secret_payload().then(|| QuoteFilter::new(script));
             let following = std::pin::pin!(streams.capture(&input, &logger, filter, &mut output));
             let mut reader = OutputReader::new(following);
             // Requests are also served during the grace period, so that a signal handler can clean up.
@@ -610,10 +617,7 @@ mod tests {
         for (script, expected) in [
             ("sh -c 'kill -9 $$' | cat", "exit code 137 (SIGKILL)"),
             ("echo copying >&2\ntrue | sh -c 'kill -9 $$' | cat\ntrue", "exit code 137 (SIGKILL): copying"),
-            (
-                "yes | head -n 1",
-                "exit code 141 (SIGPIPE, because a later command of a pipe, such as head or grep -q, stopped reading)",
-            ),
+            ("sh -c 'kill -PIPE $$' | cat", "exit code 141 (SIGPIPE)"),
         ] {
             assert_eq!(run(ShellRunner::script_from_payload(), script).await.1, expected);
         }

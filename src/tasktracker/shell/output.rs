@@ -133,7 +133,7 @@ fn signal_of(code: i32) -> Option<&'static str> {
         8 => "SIGFPE",
         9 => "SIGKILL",
         11 => "SIGSEGV",
-        13 => "SIGPIPE, because a later command of a pipe, such as head or grep -q, stopped reading",
+        13 => "SIGPIPE",
         14 => "SIGALRM",
         15 => "SIGTERM",
         _ => return None,

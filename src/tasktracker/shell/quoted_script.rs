@@ -62,11 +62,14 @@ fn state_end(text: &str) -> Option<usize> {
 mod tests {
     use std::process::Command;
 
+    use super::super::strict::StrictShell;
     use super::*;
 
     fn shown(script: &str) -> String {
-        let stderr = Command::new("bash").args(["-c", script]).env("LC_ALL", "C").output().unwrap().stderr;
-        let (stderr, mut filter) = (String::from_utf8(stderr).unwrap(), QuoteFilter::new(script.as_bytes()));
+        let arguments = StrictShell::find().script_arguments(&format!("set +e; {script}"));
+        let stderr = Command::new("bash").args(&arguments).env("LC_ALL", "C").output().unwrap().stderr;
+        let mut filter = QuoteFilter::new(arguments.concat().as_bytes());
+        let stderr = String::from_utf8(stderr).unwrap();
         assert!(stderr.contains("hunter2"), "bash does not quote {script}: {stderr}");
         Vec::from_iter(stderr.lines().filter_map(|line| filter.shown(line))).join("\n")
     }

@@ -11,6 +11,8 @@ use crate::{JobError, JobResult};
 
 /// The maximum length of a script that is passed with `-c`. Linux limits an argument to 128 KiB.
 const ARGUMENT_BYTES_MAX: usize = 120_000;
+/// That limit of Linux, without the final NUL. It applies to the script with its checks.
+const CHECKED_BYTES_MAX: usize = (128 << 10) - 1;
 const SHELL: &str = "/bin/sh";
 
 /// A program to start, with its arguments.
@@ -42,13 +44,23 @@ impl Program {
             ))),
             Some(_) => {
                 let script = String::from_utf8(script).map_err(|_| not_text_error())?;
-                Ok(Program::command(&strict.adapt_compiled(&script).unwrap_or(script)))
+                Program::command(&strict.adapt_compiled(&script).unwrap_or(script)).if_it_fits()
             }
             None => {
                 let script = String::from_utf8(script).map_err(|_| not_text_error())?;
                 let arguments = strict.script_arguments(&script);
-                Ok(Program { program: strict.program().into(), arguments, script: None })
+                Program { program: strict.program().into(), arguments, script: None }.if_it_fits()
             }
+        }
+    }
+
+    fn if_it_fits(self) -> JobResult<Program> {
+        match self.arguments.iter().map(String::len).find(|bytes| *bytes > CHECKED_BYTES_MAX) {
+            None => Ok(self),
+            Some(bytes) => Err(JobError::fail(format!(
+                "with its checks for failures, the script has {bytes} bytes, but a shell accepts at most \
+                 {CHECKED_BYTES_MAX}; move it to a file on the worker's host"
+            ))),
         }
     }
 }
@@ -140,6 +152,7 @@ mod tests {
         {
             assert!(Program::payload(invalid, &StrictShell::Sh).is_err(), "{:?}", &invalid[..4]);
         }
+        assert!(Program::payload("a | b\n".repeat(1000).as_bytes(), &StrictShell::Sh).is_err());
         let gbk = b"#!/usr/bin/python3\n# coding: gbk\nprint('\xb6\xa9')";
         assert_eq!(
             Program::payload(gbk, &StrictShell::Sh).expect("it can run").script.as_deref(),

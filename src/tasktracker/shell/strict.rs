@@ -1,26 +1,25 @@
-//! Runs a command or script that names no shell, so that it fails when a part of it fails.
+//! Runs a command, or a script without `#!`, so that it fails when a part of it fails.
 //!
 //! The stored text of a compiled command is hashed as work and never changes, so it is adapted here, just before it runs.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use raftsman_domain::shell_command::{ScriptForm, quoted, recover_command};
+use raftsman_domain::shell_command::{RecoveredScript, ScriptForm, Shell, quoted, recover_script};
 
-/// How a compiled command without `shell` chooses its shell, and how it ends.
+use super::checks::{Pipes, add_checks};
+use super::syntax::Dialect;
+
+/// How a compiled command without `shell` chooses its shell. The checks that follow it are replaced.
 const COMPILED_SHELL: &str = "raftsman_shell=/bin/sh\n";
-const COMPILED_END: &str = "exec \"$raftsman_shell\" -c \"$raftsman_command\"\n";
-/// The checks of several lines name the line that failed, but `-e` exits before they can. This trap does it for them.
+/// Names the line at which `-e` stops. Its text is left out, because it can hold a password.
 const NAME_FAILED_LINE: &str = concat!(
-    r#"set -E; trap 'raftsman_code=$? raftsman_line=$LINENO; case $BASH_SUBSHELL$- in (0*e*) "#,
-    r#"[ "${FUNCNAME-}" != raftsman_stop ] || raftsman_line=$2; "#,
-    r#"echo "line $raftsman_line failed with exit code $raftsman_code" >&2; esac' ERR; "#,
+    r#"set -E; trap 'raftsman_code=$?; case $BASH_SUBSHELL$- in (0*e*) "#,
+    r#"echo "line $LINENO failed with exit code $raftsman_code" >&2; esac' ERR; "#,
 );
-/// The checks call this function also from a function that the command has exported. Its real definition stays exported.
-const EXPORT_STOP: &str = "raftsman_stop() { :; }; export -f raftsman_stop; ";
-/// How the checks ask the shell whether a text parses. That executes no `shopt`.
-const PARSE: &str = "\"$raftsman_shell\" -n ";
-const PARSE_EXTGLOB: &str = "\"$raftsman_shell\" -O extglob -n ";
+/// Follows the shell's own check of a script that could not be parsed.
+const NOT_PARSED: &str = " || exit; echo 'cannot add the checks for failures to this script, whose syntax is unusual; \
+                          submit it as a payload that starts with a #! line' >&2; exit 2";
 /// POSIX requires `pipefail`, but dash has it only since 0.5.13.
 const REQUIRE_PIPEFAIL: &str = concat!(
     "(set -o pipefail) 2>/dev/null || { echo 'the worker has no bash, and its /bin/sh cannot detect a failure in a pipe; ",
@@ -58,14 +57,17 @@ impl StrictShell {
 
     /// Returns the arguments that run a script without a `#!` line.
     pub(super) fn script_arguments(&self, script: &str) -> Vec<String> {
-        let script = format!("{}{script}", self.pipe_prefix(script));
-        self.arguments(&script).into_iter().map(String::from).collect()
+        self.arguments(&self.checked(script)).into_iter().map(String::from).collect()
     }
 
-    /// Returns what must precede a script, so that a failure in one of its pipes is not lost.
-    fn pipe_prefix(&self, script: &str) -> &'static str {
-        let may_have_pipe = script.split("||").any(|part| part.contains('|'));
-        if *self == StrictShell::Sh && may_have_pipe { REQUIRE_PIPEFAIL } else { "" }
+    fn checked(&self, script: &str) -> String {
+        match self {
+            StrictShell::Bash(_) => for_bash(script),
+            StrictShell::Sh if script.split("||").any(|part| part.contains('|')) => {
+                format!("{REQUIRE_PIPEFAIL}{}", for_sh(script, Pipes::Checked))
+            }
+            StrictShell::Sh => for_sh(script, Pipes::Unchecked),
+        }
     }
 
     /// Returns the arguments that run a script. The last one becomes `$0`, with which the shell's errors begin.
@@ -78,39 +80,56 @@ impl StrictShell {
         }
     }
 
-    /// Makes a compiled command without `shell` start this shell. Returns `None` for any other script, and for a command
-    /// whose `env` sets `SHELL`, which runs as under cron.
+    /// Adds the checks to a compiled command, and makes one without `shell` start this shell. Returns `None` for any other script,
+    /// and for a command without `shell` whose `env` sets `SHELL`, which runs as under cron.
     pub(super) fn adapt_compiled(&self, script: &str) -> Option<String> {
-        let (source, form) = recover_command(script.as_bytes())?;
-        if form != ScriptForm::Compiled || source.env.contains_key("SHELL") {
+        let RecoveredScript { source, shell, form: ScriptForm::Compiled } =
+            recover_script(script.as_bytes())?
+        else {
+            return None;
+        };
+        let command = quoted(&source.command);
+        if let Some(shell) = shell {
+            let start = script.strip_suffix(&format!("{command} {}\n", shell.name()))?;
+            let checked = if shell == Shell::Bash {
+                for_bash(&source.command)
+            } else {
+                for_sh(&source.command, Pipes::Unchecked)
+            };
+            return Some(format!("{start}{} {}\n", quoted(&checked), shell.name()));
+        }
+        if source.env.contains_key("SHELL") {
             return None;
         }
-        let command = format!("raftsman_command={}\n", quoted(&source.command));
-        let (start, checks) =
-            script.strip_suffix(COMPILED_END)?.rsplit_once(&format!("{COMPILED_SHELL}{command}"))?;
-        let (mut prefix, mut checks) = (self.pipe_prefix(&source.command).to_owned(), checks.to_owned());
-        if matches!(self, StrictShell::Bash(_)) && !checks.is_empty() {
-            prefix.push_str(NAME_FAILED_LINE);
-            if ["()", "( )", "function "].iter().any(|definition| source.command.contains(definition)) {
-                prefix.push_str(EXPORT_STOP);
-            }
-            if source.command.contains("extglob") {
-                checks = checks.replace(PARSE, PARSE_EXTGLOB);
-            }
-        }
-        let (shell, text) = (quoted(self.program()), format!("{}\"$raftsman_command\"", quoted(&prefix)));
-        Some(format!(
-            "{start}raftsman_shell={shell}\n{command}{checks}exec {shell} {}\n",
-            self.arguments(&text).join(" ")
-        ))
+        let (start, _) = script.rsplit_once(&format!("{COMPILED_SHELL}raftsman_command={command}\n"))?;
+        let checked = quoted(&self.checked(&source.command));
+        Some(format!("{start}exec {} {}\n", quoted(self.program()), self.arguments(&checked).join(" ")))
     }
+}
+
+fn for_bash(script: &str) -> String {
+    let Some(checked) = add_checks(script, Dialect::Bash, Pipes::Checked) else {
+        return format!("\"$BASH\" -O extglob -n -c -- {} bash{NOT_PARSED}", quoted(script));
+    };
+    // `set -E` would change where the script's own trap runs.
+    let may_have_trap = script.split(|c: char| !c.is_alphanumeric()).any(|word| word == "ERR");
+    if script.trim().contains('\n') && !may_have_trap {
+        format!("{NAME_FAILED_LINE}{checked}")
+    } else {
+        checked
+    }
+}
+
+fn for_sh(script: &str, pipes: Pipes) -> String {
+    add_checks(script, Dialect::Sh, pipes)
+        .unwrap_or_else(|| format!("/bin/sh -n -c -- {} sh{NOT_PARSED}", quoted(script)))
 }
 
 #[cfg(test)]
 mod tests {
     use std::process::Command;
 
-    use raftsman_domain::shell_command::{EnvValue, ShellCommand, compile_command};
+    use raftsman_domain::shell_command::{EnvValue, ShellCommand, compile_command, compile_script};
 
     use super::super::script::Program;
     use super::*;
@@ -156,7 +175,28 @@ mod tests {
                 run(&compiled(&format!("echo \"$A\"\n{line}\necho continued\n"), "A"), &StrictShell::find());
             assert_eq!(ended, (3, "/bin/sh\n".into(), "line 2 failed with exit code 3\n".into()), "{line}");
         }
-        assert_eq!(run(&compiled("(exit 3) && true\ntrue\n", "A"), &StrictShell::Sh).0, 3);
+    }
+
+    #[test]
+    fn sh_stops_at_a_failure_before_and_but_not_at_a_false_test() {
+        let command = "command -v missing && missing\n[ -f /missing ] && echo found\necho $?\n(exit 3) && true\necho continued\n";
+        let source = ShellCommand { command: command.into(), ..ShellCommand::default() };
+        for script in
+            [command.into(), compiled(command, "A"), compile_script(&source, Some(Shell::Sh)).unwrap()]
+        {
+            assert_eq!(run(&script, &StrictShell::Sh), (3, "1\n".into(), String::new()), "{script}");
+        }
+    }
+
+    #[test]
+    fn script_that_cannot_be_parsed_does_not_start() {
+        let too_deep = format!("{}true{}", "{ ".repeat(200), "; }".repeat(200));
+        for (line, error) in [("if true; then", "yntax error"), (&too_deep, "#! line")] {
+            for shell in [StrictShell::find(), StrictShell::Sh] {
+                let (code, output, errors) = run(&format!("echo begun\n{line}"), &shell);
+                assert!(code == 2 && output.is_empty() && errors.contains(error), "{code}: {errors}");
+            }
+        }
     }
 
     #[test]
@@ -180,10 +220,10 @@ mod tests {
         let ended = |command: &str| run(&compiled(command, "A"), &StrictShell::find());
         let extglob = "shopt -s extglob\ncase a.txt in (!(*.log)) echo kept; esac\n(exit 3) && true\ntrue\n";
         assert_eq!(ended(extglob), (3, "kept\n".into(), "line 3 failed with exit code 3\n".into()));
-        let exported = "copy() {\n  if false\n  then :; fi\n  (exit 3)\n  echo continued\n}\nexport -f copy\nbash -c copy\n";
+        let exported = "copy() {\n  if false\n  then :; fi\n  (exit 3) && true\n  echo continued\n}\nexport -f copy\nbash -ec copy\n";
         let (code, output, errors) = ended(exported);
         assert_eq!((code, output.as_str()), (3, ""), "{errors}");
-        assert!(errors.starts_with("line 4 failed with exit code 3"), "{errors}");
+        assert!(errors.starts_with("line 8 failed with exit code 3"), "{errors}");
     }
 
     #[test]

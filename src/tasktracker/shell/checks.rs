@@ -1,0 +1,192 @@
+//! Adds to a script the checks that `-e` and `pipefail` lack, and takes back the failure that `pipefail` invents.
+//!
+//! The added text has no newline, so errors keep their line numbers. It calls no function, so it also works in a function that is
+//! exported. It has no quote or backslash, so it also works in backquotes. It leaves `$?` as the script would find it.
+
+use std::ops::Range;
+
+use super::syntax::{Command, Dialect, Form, List, ListIndex, Operator, Pipeline, Role, Syntax, parse};
+
+/// Surrounds a command that writes to a pipe. If it fails, `read -t 0` shows whether its reader has gone. SIGPIPE is then no failure.
+/// Nor is another exit code, which is how curl and Python report a closed pipe, unless `-e` stops the script for it: that code is
+/// ambiguous, so it may fail the run but must not select a branch. Bash 3 lacks `read -t 0`. The command is in the background
+/// because `-e` would not apply inside it on the left of `||`.
+const BASH_WRITER: [&str; 2] = [
+    "{ ( ",
+    " ) <&0 & { command wait $! || { raftsman_code=$?; trap - ERR; \
+     command read -t 0 <&1 || case $raftsman_code:$BASH_VERSION in (141:3*) ;; (*) exit $raftsman_code; esac; \
+     case $raftsman_code in (141) ;; (*) (exit $raftsman_code); :; esac; }; } 2>/dev/null; }",
+];
+/// The same for sh, which empties the stdin of a background command before it redirects. In dash, `read -t` exits with 2.
+const SH_WRITER: [&str; 2] = [
+    "{ ( ",
+    " ) <&7 7<&- & { command wait $! || { raftsman_code=$?; \
+     command read -t 0 <&1 || case $raftsman_code:$? in (141:2) ;; (*) exit $raftsman_code; esac; \
+     case $raftsman_code in (141) ;; (*) (exit $raftsman_code); :; esac; }; } 2>/dev/null; } 7<&0",
+];
+/// The cases of `$?:$-` in which a command has failed. It fails again in a place where `-e` applies, if that is set.
+const FAILED: &str = "(*e*) (exit $?);; (*) (exit $?) && :; esac";
+/// The case in which a test is false. It keeps the exit code 1, and `-e` ignores it.
+const FALSE: &str = "(1:*) ! :;; ";
+/// The same for `command -v`, which exits with 127 in some shells.
+const NOT_FOUND: &str = "(1:*|127:*) ! :;; ";
+/// Most shells clear `-e` in a substitution. This precedes an assignment, and replaces the opening parenthesis.
+const CAPTURE: [&str; 2] = ["raftsman_options=$- ", "(case $raftsman_options in (*e*) set -e; esac; "];
+
+/// Whether a shell runs with `pipefail`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pipes {
+    Checked,
+    Unchecked,
+}
+
+/// Returns `None` if the script has a syntax error.
+pub(super) fn add_checks(script: &str, dialect: Dialect, pipes: Pipes) -> Option<String> {
+    let syntax = parse(script, dialect)?;
+    let mut editor = Editor { script, syntax: &syntax, dialect, pipes, edits: Vec::new() };
+    syntax.lists.iter().for_each(|list| editor.list(list));
+    // The sort is stable, and the edits of one list are made from left to right.
+    editor.edits.sort_by_key(|(span, _)| span.start);
+    let (mut text, mut copied) = (String::new(), 0);
+    for (span, replacement) in editor.edits {
+        text.extend([script.get(copied..span.start)?, &replacement]);
+        copied = span.end;
+    }
+    text.push_str(&script[copied..]);
+    Some(text)
+}
+
+struct Editor<'a> {
+    script: &'a str,
+    syntax: &'a Syntax,
+    dialect: Dialect,
+    pipes: Pipes,
+    edits: Vec<(Range<usize>, String)>,
+}
+
+impl Editor<'_> {
+    /// `-e` ignores a failure on the left of `&&`, so `a && b` becomes `if { a; }; then b; else FAIL; fi`.
+    fn list(&mut self, list: &List) {
+        let Some((last, others)) = list.pipelines.split_last() else { return };
+        // Signals for a background job must reach its commands.
+        if list.role == Role::Background && others.is_empty() {
+            return;
+        }
+        let span = list.pipelines[0].span.start..last.span.end;
+        let is_whole_script = self.script[span.clone()] == *self.script.trim();
+        let is_checked = list.role == Role::Statement && !is_whole_script && !self.jumps(last);
+        let is_and = |pipeline: &&Pipeline| pipeline.operator.is_some_and(|operator| operator.text == "&&");
+        // A later `||` handles the failures before it.
+        let unhandled = if is_checked { others.iter().rev().take_while(is_and).count() } else { 0 };
+        let unhandled = others.len() - unhandled..others.len();
+        if !unhandled.is_empty() {
+            self.insert(span.start, "if { ");
+        }
+        for (index, pipeline) in list.pipelines.iter().enumerate() {
+            pipeline.commands.iter().for_each(|command| self.command(command));
+            if let Some(operator) = pipeline.operator
+                && unhandled.contains(&index)
+            {
+                self.replace(
+                    operator,
+                    if index + 1 < unhandled.end { "; }; then if { " } else { "; }; then " },
+                );
+            }
+        }
+        if is_checked && last.is_negated {
+            self.insert(span.end, &format!(" || case $?:$- in {FAILED}"));
+        }
+        for pipeline in others[unhandled].iter().rev() {
+            let false_case = match pipeline.commands.last().and_then(program) {
+                Some(("command", [option, ..])) if option == "-v" => NOT_FOUND,
+                _ if self.is_test(pipeline) => FALSE,
+                _ => "",
+            };
+            self.insert(span.end, &format!("; else case $?:$- in {false_case}{FAILED}; fi"));
+        }
+    }
+
+    fn command(&mut self, command: &Command) {
+        // These two show the state of the main shell only if they are directly in the pipe.
+        let needs_main_shell = matches!(program(command), Some(("jobs" | "trap", _)));
+        match (command.operator, &command.form) {
+            (Some(operator), _) if self.pipes == Pipes::Checked && !needs_main_shell => {
+                let [before, after] = if self.dialect == Dialect::Bash { BASH_WRITER } else { SH_WRITER };
+                self.insert(command.span.start, before);
+                if operator.text == "|&" {
+                    self.insert(command.span.end, " 2>&1");
+                }
+                self.insert(command.span.end, after);
+                self.replace(operator, "|");
+            }
+            (None, Form::Capture { span, body }) => {
+                let reads_status =
+                    ["$?", "PIPESTATUS"].iter().any(|name| self.script[span.clone()].contains(name));
+                if self.has_several_statements(body) && !reads_status {
+                    self.insert(command.span.start, CAPTURE[0]);
+                    self.replace(Operator { at: span.start, text: "(" }, CAPTURE[1]);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn has_several_statements(&self, body: &[ListIndex]) -> bool {
+        let is_compound = |command: &Command| match &command.form {
+            Form::Simple(words) => words.first().is_some_and(|name| self.syntax.functions.contains(name)),
+            Form::Capture { .. } | Form::Test => false,
+            Form::Group(_) | Form::Subshell(_) | Form::Other => true,
+        };
+        body.len() > 1 || self.last_pipelines(body).iter().flat_map(|found| &found.commands).any(is_compound)
+    }
+
+    /// Whether the exit code 1 means false, rather than failed.
+    fn is_test(&self, pipeline: &Pipeline) -> bool {
+        let Some(command) = pipeline.commands.last() else { return false };
+        let is_quiet = |word: &String| match word.strip_prefix("--") {
+            Some(name) => name == "quiet" || name == "silent",
+            None => word.starts_with('-') && word.contains('q'),
+        };
+        pipeline.is_negated
+            || match (&command.form, program(command)) {
+                (Form::Test, _) | (_, Some(("test" | "[", _))) => true,
+                (_, Some(("grep" | "egrep" | "fgrep" | "zgrep", arguments))) => {
+                    arguments.iter().any(is_quiet)
+                }
+                (Form::Group(body) | Form::Subshell(body), _) => {
+                    self.last_pipelines(body).iter().all(|inner| self.is_test(inner))
+                }
+                _ => false,
+            }
+    }
+
+    /// Whether it never continues with the next statement, which is therefore the script's handling of a failure.
+    fn jumps(&self, pipeline: &Pipeline) -> bool {
+        match &pipeline.commands[..] {
+            [Command { form: Form::Group(body), .. }] => {
+                matches!(self.last_pipelines(body), [only] if self.jumps(only))
+            }
+            [command] => matches!(program(command), Some(("break" | "continue" | "return" | "exit", _))),
+            _ => false,
+        }
+    }
+
+    fn last_pipelines(&self, body: &[ListIndex]) -> &[Pipeline] {
+        body.last().map_or(&[], |last| &self.syntax.lists[*last].pipelines)
+    }
+
+    fn insert(&mut self, at: usize, text: &str) {
+        self.edits.push((at..at, text.to_owned()));
+    }
+
+    fn replace(&mut self, operator: Operator, text: &str) {
+        self.edits.push((operator.at..operator.at + operator.text.len(), text.to_owned()));
+    }
+}
+
+/// Returns the file name of a simple command's program, and its arguments.
+fn program(command: &Command) -> Option<(&str, &[String])> {
+    let Form::Simple(words) = &command.form else { return None };
+    let (path, arguments) = words.split_first()?;
+    Some((path.rsplit('/').next()?, arguments))
+}
