@@ -15,12 +15,10 @@ def read_inputs() -> dict[str, object]:
     path = Path(os.environ["RAFTSMAN_INPUTS"])
     # Opening the pipe that stands in for withheld inputs would fail the run only after the script has ended.
     if path.is_fifo():
-        return {"error": {"message": "the inputs are withheld, because a secret was masked in one"}}
+        return {"error": {"message": "the inputs are withheld, because one is truncated or masked"}}
     inputs = [json.loads(line) for line in path.read_bytes().splitlines()]
     if states := [one["state"] for one in inputs if one["state"] != "SUCCEEDED"]:
         return {"error": {"message": f"an input has the state {states[0]}"}}
-    if any(one.get("cut") for one in inputs):
-        return {"error": {"message": "an input is marked as truncated"}}
     return {"inputs": [{"step": one["step"], "result_base64": b64encode(one["result"].encode()).decode()} for one in inputs]}
 
 

@@ -16,6 +16,7 @@ use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 use super::marker::RunMarker;
+use super::withheld_inputs::IncompleteInput;
 use super::workflow_files::BUFFER_BYTES;
 use crate::{Inputs, JobContext, JobError, JobResult};
 
@@ -91,7 +92,10 @@ async fn download(path: &str, mut inputs: Inputs) -> JobResult {
     let file = tokio::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).await?;
     let mut file = BufWriter::with_capacity(BUFFER_BYTES, file);
     while let Some(input) = inputs.next().await? {
-        file.write_all(input.json_line()?.as_bytes()).await?;
+        if input.is_cut() {
+            return Err(IncompleteInput::Cut { step: input.step, index: input.index }.into());
+        }
+        file.write_all(input.json_line().map_err(IncompleteInput::from)?.as_bytes()).await?;
     }
     Ok(file.flush().await?)
 }
@@ -257,11 +261,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn masked_result_fails_only_a_script_that_reads_its_inputs() {
-        for count in [1, INPUTS] {
+    async fn incomplete_result_fails_only_a_script_that_reads_its_inputs() {
+        let long = try_run(&tasktracker().0, "6.0/0", "seq 100000").await.unwrap();
+        let masked = Outcome::mark_as_masked(b"app:****@db".to_vec());
+        for (count, result, cause) in [
+            (1, &masked, "held a secret and was masked"),
+            (INPUTS, &masked, "held a secret and was masked"),
+            (1, &long, "was cut"),
+            (INPUTS, &long, "was cut"),
+        ] {
             let mut inputs =
                 Vec::from_iter((0..count).map(|index| pb::Input { index, ..pb::Input::default() }));
-            inputs.last_mut().unwrap().result = Outcome::mark_as_masked(b"app:****@db".to_vec());
+            inputs.last_mut().unwrap().result = result.clone();
             let link = WorkflowLink::in_memory("w1", Arc::new(InMemory { inputs, ..InMemory::default() }));
             assert_eq!(run(&link, "6.0/0", "echo unlocked").await, "unlocked");
             // The last two hide the variable's name, like a command that calls a file.
@@ -271,7 +282,7 @@ mod tests {
                 "#!/bin/sh\nfile=$(printenv RAFTSMAN_IN''PUTS); cat $file | wc -l; cat $file; echo done",
             ] {
                 let error = try_run(&link, "6.0/0", script).await.unwrap_err();
-                assert!(format!("{error:#}").contains("held a secret and was masked"), "{error:#}");
+                assert!(format!("{error:#}").contains(cause), "{error:#}");
             }
         }
     }

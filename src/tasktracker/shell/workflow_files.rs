@@ -13,8 +13,8 @@ use raftsman_domain::workflow::limits::EMIT_BYTES_MAX;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
 use super::input_cache::{BorrowedCopy, write_inputs};
-use super::withheld_inputs::WithheldInputs;
-use crate::workflow::{MaskedInput, STEP_TEXT_BYTES_MAX, return_step_text};
+use super::withheld_inputs::{IncompleteInput, WithheldInputs};
+use crate::workflow::{STEP_TEXT_BYTES_MAX, return_step_text};
 use crate::{JobContext, JobError, JobResult, StepParser};
 
 const ITEMS: &str = "RAFTSMAN_ITEMS";
@@ -46,7 +46,7 @@ pub(super) struct WrittenFiles {
 impl WorkflowFiles {
     /// Chooses the paths and, if the job is a step, writes its inputs.
     ///
-    /// A masked result among them fails a script that names the variable. Any other script runs, and fails afterwards
+    /// A cut or masked result among them fails a script that names the variable. Any other script runs, and fails afterwards
     /// if it has opened the path.
     pub(super) async fn prepare(
         directory: &str,
@@ -59,13 +59,13 @@ impl WorkflowFiles {
             match Box::pin(write_inputs(&inputs, context)).await {
                 Ok(borrowed) => borrowed_inputs = borrowed,
                 Err(error) => {
-                    let masked: MaskedInput =
+                    let cause: IncompleteInput =
                         error.downcast().with_context(|| format!("cannot write ${INPUTS}"))?;
                     if String::from_utf8_lossy(script).contains(INPUTS) {
-                        return Err(masked_input_error(&masked));
+                        return Err(incomplete_input_error(&cause));
                     }
                     inputs.push_str("-withheld");
-                    withheld_inputs = Some(Box::pin(WithheldInputs::create(inputs.clone(), masked)).await?);
+                    withheld_inputs = Some(Box::pin(WithheldInputs::create(inputs.clone(), cause)).await?);
                 }
             }
         }
@@ -86,7 +86,7 @@ impl WorkflowFiles {
     /// Fails if the script has tried to read inputs that were withheld.
     pub(super) fn check_inputs(&self) -> JobResult {
         match self.withheld_inputs.as_ref().and_then(WithheldInputs::missed) {
-            Some(masked) => Err(masked_input_error(masked)),
+            Some(cause) => Err(incomplete_input_error(cause)),
             None => Ok(()),
         }
     }
@@ -130,8 +130,8 @@ impl WrittenFiles {
     }
 }
 
-fn masked_input_error(masked: &MaskedInput) -> anyhow::Error {
-    JobError::fail(format!("the script reads ${INPUTS}, but {masked}"))
+fn incomplete_input_error(cause: &IncompleteInput) -> anyhow::Error {
+    JobError::fail(format!("the script reads ${INPUTS}, but {cause}"))
 }
 
 fn open(path: &str, variable: &str) -> JobResult<Option<File>> {
