@@ -38,7 +38,7 @@ export const SHARDINGS = /** @type {const} */ (['shards', 'auto_shards', 'broadc
 export const emptyDraft = () => ({
   work: 'command',
   command: '',
-  shell: 'bash',
+  shell: '',
   env: '',
   dir: '',
   ...EMPTY_REQUEST,

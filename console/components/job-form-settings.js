@@ -29,7 +29,7 @@ export const MoreSettings = ({ secrets, ...props }) => html`
 
 /** @param {SectionProps} props */
 function EnvironmentCard({ controls: { draft, bind, field } }) {
-  const shells = ['bash', 'sh', ''].map(
+  const shells = ['', 'bash', 'sh'].map(
     (name) => html`<option value=${name} selected=${draft.shell === name}>${name || t('none')}</option>`,
   )
   return html`<${Card} title=${t('form.environment')}>

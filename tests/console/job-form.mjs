@@ -48,6 +48,8 @@ visit('the form gives the same job as a job file, and pages show its command as 
   await page.getByText('More settings').click()
   const typed = { command, task_id: 'from-form', expression: job.cron, time_zone: job.tz, run_timeout: '5m', env: 'PLACE=late $HOME', ...fields }
   for (const [name, value] of Object.entries(typed)) await input(page, name).fill(value)
+  assert.equal(await input(page, 'shell').inputValue(), '')
+  await input(page, 'shell').selectOption('bash')
   await page.getByLabel('Allow overlap').check()
   const id = await submitted(reader)
   // How a taken task ID is handled belongs to the request, not to the job.
