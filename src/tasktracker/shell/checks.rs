@@ -32,6 +32,9 @@ const FALSE: &str = "(1:*) ! :;; ";
 const NOT_FOUND: &str = "(1:*|127:*) ! :;; ";
 /// Most shells clear `-e` in a substitution. This precedes an assignment, and replaces the opening parenthesis.
 const CAPTURE: [&str; 2] = ["raftsman_options=$- ", "(case $raftsman_options in (*e*) set -e; esac; "];
+/// Precedes the call of a function in a substitution. The trap of `strict` then finds the function's failures, which would be lost
+/// if the substitution is an argument.
+const WATCH: &str = "raftsman_subshell=$BASH_SUBSHELL raftsman_depth=${#FUNCNAME[@]}; ";
 
 /// Whether a shell runs with `pipefail`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +82,15 @@ impl Editor<'_> {
         // A later `||` handles the failures before it.
         let unhandled = if is_checked { others.iter().rev().take_while(is_and).count() } else { 0 };
         let unhandled = others.len() - unhandled..others.len();
+        // Inside a substitution, nothing shows whether the script has turned `-e` off.
+        if list.is_substituted
+            && self.dialect == Dialect::Bash
+            && list.pipelines[0].commands.iter().any(|command| self.calls_function(command))
+            && !["$?", "PIPESTATUS"].iter().any(|name| self.script[span.clone()].contains(name))
+            && !["set +e", "+o errexit"].iter().any(|option| self.script.contains(option))
+        {
+            self.insert(span.start, WATCH);
+        }
         if !unhandled.is_empty() {
             self.insert(span.start, "if { ");
         }
@@ -133,11 +145,15 @@ impl Editor<'_> {
 
     fn has_several_statements(&self, body: &[ListIndex]) -> bool {
         let is_compound = |command: &Command| match &command.form {
-            Form::Simple(words) => words.first().is_some_and(|name| self.syntax.functions.contains(name)),
+            Form::Simple(_) => self.calls_function(command),
             Form::Capture { .. } | Form::Test => false,
             Form::Group(_) | Form::Subshell(_) | Form::Other => true,
         };
         body.len() > 1 || self.last_pipelines(body).iter().flat_map(|found| &found.commands).any(is_compound)
+    }
+
+    fn calls_function(&self, command: &Command) -> bool {
+        matches!(&command.form, Form::Simple(words) if words.first().is_some_and(|name| self.syntax.functions.contains(name)))
     }
 
     /// Whether the exit code 1 means false, rather than failed.

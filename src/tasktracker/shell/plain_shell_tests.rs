@@ -19,6 +19,8 @@ esac
 
 /// No part of these fails unhandled, so their output and exit code are those of a plain shell.
 const CORRECT: &[&str] = &[
+    "owner() {\n  grep -q absent log || return 1\n}\nreport() {\n  echo \"[$(owner)] [$(grep absent log)]\"\n}\necho \"$(report)\"",
+    "ids() {\n  grep absent log\n  echo none\n}\nif [ \"$(ids)\" ]; then echo some; fi\nset +e\necho \"$(ids)\"",
     "if cat log | grep -q '^id-7$'; then echo skip; else echo send; fi",
     "if cat log | grep -q absent; then echo skip; else echo send; fi",
     "if ! cat log | grep -q id-1; then echo send; fi",
@@ -78,6 +80,7 @@ const CORRECT: &[&str] = &[
 
 /// A part of these fails, with this exit code. A plain shell goes on to print `lost`.
 const FAILING: &[(&str, i32)] = &[
+    ("query() {\n  broken > /dev/null\n  echo all\n}\nexport SQL=\"$(query)\"\necho lost", 1),
     ("broken | gzip > backup.gz; echo lost", 3),
     ("broken | gzip > backup.gz && echo lost", 3),
     ("broken | gzip > backup.gz && sync\necho lost", 3),

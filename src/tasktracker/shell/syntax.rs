@@ -34,6 +34,8 @@ pub(super) type ListIndex = usize;
 pub(super) struct List {
     pub(super) pipelines: Vec<Pipeline>,
     pub(super) role: Role,
+    /// Whether it is the first list of a `$(…)`.
+    pub(super) is_substituted: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,7 +161,7 @@ impl<'a> Parser<'a> {
                 self.take(";");
             }
             indexes.push(self.syntax.lists.len());
-            self.syntax.lists.push(List { pipelines, role });
+            self.syntax.lists.push(List { pipelines, role, is_substituted: false });
         }
     }
 
@@ -501,6 +503,7 @@ impl Parser<'_> {
         self.take("(");
         let body = self.lists_until(")", Role::Statement)?;
         self.documents.splice(..0, outer_documents);
+        body.iter().take(1).for_each(|first| self.syntax.lists[*first].is_substituted = true);
         Some(Form::Capture { span: start..self.offset(), body })
     }
 
