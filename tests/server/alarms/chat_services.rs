@@ -50,9 +50,10 @@ async fn service(format: pb::TargetFormat, is_busy: bool) -> (String, Inbox<Show
         } else {
             let is_early = not_before.replace(now + Duration::from_secs(1)).is_some_and(|at| now < at);
             let shown = if is_early { Err("the rate limit".to_owned()) } else { show(format, &uri, &body) };
-            let status = if shown.is_ok() { StatusCode::OK } else { StatusCode::BAD_REQUEST };
+            let success = if format == Teams { StatusCode::ACCEPTED } else { StatusCode::OK };
+            let status = if shown.is_ok() { success } else { StatusCode::BAD_REQUEST };
             received.add(shown);
-            (status, json!({ "ok": status.is_success() }))
+            (status, json!({ "ok": status.is_success(), "id": "7" }))
         };
         std::future::ready((status, response.to_string()))
     };

@@ -49,7 +49,7 @@ pub(crate) async fn http_receiver(status: fn(&Value) -> StatusCode) -> (String, 
         let body: Value = serde_json::from_slice(&body).expect("the body is JSON");
         let status = status(&body);
         received.add(Post { body, is_signed: headers.contains_key("x-raftsman-signature") });
-        std::future::ready(status)
+        std::future::ready((status, if status == StatusCode::OK { "ok" } else { "" }))
     };
     let app = axum::Router::new().route(&format!("/{URL_TOKEN}"), axum::routing::post(receive));
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");

@@ -188,21 +188,38 @@ fn separate(text: &str, mark: char) -> String {
     separated
 }
 
-/// Returns the error that the bot's response body reports, if any. `redact` removes credentials from the bot's
-/// explanation.
-pub(super) fn rejection(response: &[u8], redact: impl Fn(&str) -> String) -> Option<SendError> {
-    if response.trim_ascii_start().starts_with(b"<") {
-        return Some(
-            anyhow!("the response is a web page instead of a chat bot's; check the URL and any proxy").into(),
-        );
-    }
-    let response: Value = serde_json::from_slice(response).ok()?;
+/// Fails unless the body of a response with a successful status confirms the message. `redact` removes credentials from the
+/// service's explanation.
+pub(super) fn check(chat: Chat, response: &[u8], redact: impl Fn(&str) -> String) -> Result<(), SendError> {
+    let (text, response) =
+        (response.trim_ascii(), serde_json::from_slice::<Value>(response).unwrap_or_default());
     let code = ["errcode", "code", "StatusCode"].iter().find_map(|name| response[name].as_i64());
-    let code = code.filter(|code| *code != 0)?;
+    let is_confirmed = match chat {
+        // Rocket.Chat accepts Slack's format, and reports `success`.
+        Chat::Slack => text == b"ok" || response["ok"] == true || response["success"] == true,
+        Chat::Teams => text == b"1",
+        Chat::Discord => response["id"].is_string(),
+        Chat::Telegram => response["ok"] == true,
+        Chat::DingTalk | Chat::Feishu | Chat::WeCom => code == Some(0),
+    };
+    match (code, response["error"].as_str()) {
+        _ if is_confirmed => Ok(()),
+        (Some(code), _) => Err(rejection(code, &response, redact)),
+        (None, Some(reason)) => {
+            Err(anyhow!("the chat service rejected the message: {}", redact(reason)).into())
+        }
+        (None, None) => Err(anyhow!(
+            "the response does not confirm the message; check the URL, the target's type and any proxy"
+        )
+        .into()),
+    }
+}
+
+fn rejection(code: i64, response: &Value, redact: impl Fn(&str) -> String) -> SendError {
     let reason = ["errmsg", "msg", "StatusMessage"].iter().find_map(|name| response[name].as_str());
     let reason = redact(reason.unwrap_or("no reason given"));
     let error = anyhow!("the chat bot rejected the message with code {code}: {reason}");
-    Some(match code {
+    match code {
         // DingTalk blocks a sender that was too fast for ten minutes.
         130_101 => SendError::Unavailable { error, retry_after: Duration::from_secs(600) },
         // The other rate limits of DingTalk, WeCom and Feishu count messages per minute.
@@ -210,7 +227,7 @@ pub(super) fn rejection(response: &[u8], redact: impl Fn(&str) -> String) -> Opt
         // The message is too long, has forbidden content or lacks the bot's keyword.
         460_101 | 430_101..=430_104 | 40_058 | 19_024 => SendError::Rejected(error),
         _ => error.into(),
-    })
+    }
 }
 
 #[cfg(test)]
@@ -321,8 +338,10 @@ mod tests {
 
     #[test]
     fn rate_limit_pauses_the_target_and_size_limit_rejects_the_message() {
-        let error =
-            |code: u32| rejection(json!({ "errcode": code }).to_string().as_bytes(), str::to_owned).unwrap();
+        let error = |code: u32| {
+            check(Chat::DingTalk, json!({ "errcode": code }).to_string().as_bytes(), str::to_owned)
+                .unwrap_err()
+        };
         assert!(
             matches!(error(130_101), SendError::Unavailable { retry_after, .. } if retry_after.as_secs() == 600)
         );
@@ -330,18 +349,34 @@ mod tests {
     }
 
     #[test]
-    fn error_code_with_status_200_is_a_rejection() {
-        let refusal =
-            |response: &str| rejection(response.as_bytes(), str::to_owned).map(|error| error.to_string());
-        assert_eq!(refusal(r#"{"errcode":0,"errmsg":"ok"}"#), None);
-        assert_eq!(refusal(r#"{"code":0,"msg":"success","data":{}}"#), None);
-        assert_eq!(refusal("ok"), None);
-        assert!(refusal("\n<html>Blocked by policy</html>").is_some());
-        let wrong = refusal(r#"{"errcode":310000,"errmsg":"sign not match"}"#);
+    fn only_an_explicit_success_counts_as_delivered() {
+        let error = |chat, response: &str| {
+            check(chat, response.as_bytes(), str::to_owned).err().map(|error| error.to_string())
+        };
+        for (chat, response) in [
+            (Chat::DingTalk, r#"{"errcode":0,"errmsg":"ok"}"#),
+            (Chat::Feishu, r#"{"code":0,"msg":"success","data":{}}"#),
+            (Chat::Slack, "ok\n"),
+            (Chat::Slack, r#"{"ok":true}"#),
+            (Chat::Teams, "1"),
+            (Chat::Discord, r#"{"id":"7"}"#),
+        ] {
+            assert_eq!(error(chat, response), None, "{chat:?}");
+        }
+        for chat in CHATS {
+            for response in
+                ["", "{}", "[]", r#"{"ok":false}"#, r#"{"errmsg":"ok"}"#, "\n<html>Blocked by policy</html>"]
+            {
+                assert!(error(chat, response).is_some(), "{chat:?} {response}");
+            }
+        }
         assert_eq!(
-            wrong.as_deref(),
+            error(Chat::DingTalk, r#"{"errcode":310000,"errmsg":"sign not match"}"#).as_deref(),
             Some("the chat bot rejected the message with code 310000: sign not match")
         );
-        assert!(refusal(r#"{"code":19021,"msg":"sign match fail"}"#).is_some());
+        assert_eq!(
+            error(Chat::Slack, r#"{"ok":false,"error":"channel_not_found"}"#).as_deref(),
+            Some("the chat service rejected the message: channel_not_found")
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! Interprets a receiver's HTTP response. Any status other than 2xx is a failure, and so is a chat bot's response that
-//! contains an error code. An error quotes the receiver's explanation, without credentials.
+//! Interprets a receiver's HTTP response. Any status other than 2xx is a failure, and so is a chat service's response that
+//! does not confirm the message. An error quotes the receiver's explanation, without credentials.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -33,12 +33,14 @@ pub(super) async fn check(
     let status = response.status();
     if status.is_success() {
         return match chat {
-            None | Some(Chat::Slack | Chat::Teams | Chat::Discord) => Ok(()),
-            Some(Chat::Telegram) => chat::telegram::check(&read_body(response).await?),
-            Some(Chat::DingTalk | Chat::Feishu | Chat::WeCom) => {
-                let body = read_body(response).await?;
-                chat::rejection(&body, redact).map_or(Ok(()), Err)
+            None => Ok(()),
+            // These two statuses have no body, and no page of a proxy has them.
+            Some(Chat::Teams | Chat::Discord)
+                if matches!(status, StatusCode::ACCEPTED | StatusCode::NO_CONTENT) =>
+            {
+                Ok(())
             }
+            Some(chat) => chat::check(chat, &read_body(response).await?, redact),
         };
     }
     let mut retry_after = retry_after(response.headers(), SystemClock.wall()).unwrap_or_default();

@@ -1,11 +1,8 @@
 //! Builds the request for the `sendMessage` method of a Telegram bot. The text is one preformatted entity, because Telegram
 //! finds mentions and commands even in plain text.
 
-use anyhow::anyhow;
 use reqwest::Url;
 use serde_json::{Value, json};
-
-use super::SendError;
 
 /// The error for a group that has become a supergroup, with its new id.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
@@ -44,12 +41,4 @@ pub(super) fn request(mut url: Url, text: &str, link: Option<&str>) -> (Url, Val
     }
     url.set_query(None);
     (url, body)
-}
-
-/// Fails unless the body of a successful response confirms the message.
-pub(in crate::alarm::delivery) fn check(response: &[u8]) -> Result<(), SendError> {
-    if serde_json::from_slice::<Value>(response).is_ok_and(|response| response["ok"] == true) {
-        return Ok(());
-    }
-    Err(anyhow!("the response does not confirm a Telegram message; check the URL and any proxy").into())
 }
