@@ -1,11 +1,13 @@
 //! Masks secret params and API tokens in the log lines, errors and results that TaskTrackers report, before they enter the Raft log.
 //!
+//! The errors and warnings of a job with a secret payload keep only the origin of each URL, because HTTP clients quote it.
 //! The result of a success is data for its consumers. If it is masked, it gets a marker, by which they reject it.
 
 use std::sync::Arc;
 
 use raftsman_domain::{
-    Action, ErrorOrigin, ExecutionId, JobSpec, Outcome, RunId, SecretMask, redact_tokens_in_output,
+    Action, BizLogLevel, ErrorOrigin, ExecutionId, JobSpec, Outcome, RunId, SecretMask,
+    redact_tokens_in_output,
 };
 use raftsman_jobtracker::JobTracker;
 use raftsman_jobtracker::progress::MESSAGE_BYTES_MAX;
@@ -20,8 +22,14 @@ type MaskLookup = Result<Option<SecretMask>, BaseError>;
 
 pub(crate) fn mask_lines(tracker: &JobTracker, batches: &mut [LogLines]) {
     let specs = specs_of(tracker, batches.iter().map(|batch| (batch.execution, None)));
-    for (batch, mask) in batches.iter_mut().zip(specs.into_iter().map(mask_of)) {
-        batch.lines.iter_mut().for_each(|line| apply(&mask, &mut line.text));
+    for (batch, spec) in batches.iter_mut().zip(specs) {
+        let (has_secret_payload, mask) = (has_secret_payload(&spec), mask_of(spec));
+        for line in &mut batch.lines {
+            apply(&mask, &mut line.text);
+            if has_secret_payload && matches!(line.level, BizLogLevel::Warn | BizLogLevel::Error) {
+                line.text = with_origins_only(&line.text);
+            }
+        }
     }
 }
 
@@ -50,9 +58,13 @@ pub(crate) fn mask_results(
         return;
     }
     let specs = specs_of(tracker, results.iter().map(|result| (result.execution, result.run)));
-    for (result, mask) in results.into_iter().zip(specs.into_iter().map(mask_of)) {
+    for (result, spec) in results.into_iter().zip(specs) {
         let ExecutionResult { outcome, error_origin, .. } = result;
+        let (has_secret_payload, mask) = (has_secret_payload(&spec), mask_of(spec));
         apply(&mask, &mut outcome.error);
+        if has_secret_payload {
+            outcome.error = with_origins_only(&outcome.error);
+        }
         if let Some(ErrorOrigin { type_name, file, function, .. }) = error_origin.as_deref_mut() {
             for text in [type_name, file, function] {
                 apply(&mask, text);
@@ -77,6 +89,34 @@ fn apply(mask: &MaskLookup, text: &mut String) {
     }
     // Jobs inherit their TaskTracker's token, and any viewer can read their logs.
     redact_tokens_in_output(text);
+}
+
+/// Removes the user, the path and the query of each URL that has a host. The `file:///` of a stack frame has none.
+fn with_origins_only(text: &str) -> String {
+    let mut parts = text.split("://");
+    let mut shown = parts.next().unwrap_or_default().to_owned();
+    // A URL may contain another one, as in a redirect.
+    let mut is_in_url = false;
+    for part in parts {
+        let end = part.find(|c: char| c.is_whitespace() || "\"'`<>".contains(c));
+        let url = end.map_or(part, |end| &part[..end]).trim_end_matches(['.', ',', ';', ':', ')']);
+        let authority = url.split(['/', '?', '#']).next().unwrap_or_default();
+        if !is_in_url {
+            shown += "://";
+            if authority.is_empty() {
+                shown += part;
+                continue;
+            }
+            shown += authority.rsplit('@').next().unwrap_or_default();
+        }
+        shown += &part[url.len()..];
+        is_in_url = end.is_none();
+    }
+    shown
+}
+
+fn has_secret_payload(spec: &SpecLookup) -> bool {
+    matches!(spec, Ok(Some(spec)) if spec.extension.secret_payload)
 }
 
 fn mask_of(spec: SpecLookup) -> MaskLookup {
@@ -107,6 +147,18 @@ fn spec_of(tables: &Tables, execution: ExecutionId, named: Option<RunId>) -> Spe
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn url_is_reduced_to_its_origin() {
+        for (error, expected) in [
+            ("503 for url: https://chat.example/hooks/k7Q?x=1", "503 for url: https://chat.example"),
+            ("'http://ann:pw@[::1]:80/a' and (ws://b?key=k).\nnext", "'http://[::1]:80' and (ws://b).\nnext"),
+            ("https://a.example/k7Q?to=https://b.example/k8Q failed", "https://a.example failed"),
+            ("at send (file:///app/mail.js:3:7), 订 ://", "at send (file:///app/mail.js:3:7), 订 ://"),
+        ] {
+            assert_eq!(with_origins_only(error), expected);
+        }
+    }
 
     #[test]
     fn token_is_masked_in_a_job_without_secret_params() {

@@ -49,8 +49,13 @@ impl Worker {
     }
 
     async fn complete(&self, job: &Value, action: &str) {
-        self.call("Complete", json!({ "results": [{ "execution": job["execution"], "action": action }] }))
-            .await;
+        let error = if action == "EXECUTE_SUCCESS" {
+            String::new()
+        } else {
+            format!("503 for https://chat.example/{MARKER}")
+        };
+        let result = json!({ "execution": job["execution"], "action": action, "error": error });
+        self.call("Complete", json!({ "results": [result] })).await;
     }
 
     async fn run(&mut self, action: &str) -> Value {
