@@ -53,6 +53,7 @@ def test_commands_reach_a_busy_worker(site):
     control = site.app.control
     site.start_held(early, "busy")
     assert control.inspect(["w1@test"], timeout=30).active()["w1@test"][0]["args"] == ["busy"]
+    assert "holds the delayed tasks" in control.inspect(["w1@test"], timeout=30).scheduled()["w1@test"]["error"]
     assert control.ping(["other@test"], timeout=30) == []
     control.pool_grow(1)
     control.add_consumer("a")

@@ -156,7 +156,6 @@ def test_delayed_tasks_stay_in_the_cluster_and_survive_its_restart(site):
     delay = 30 + 40 * (time.monotonic() - began)
     send(range(size), eta=datetime.now(UTC) + timedelta(seconds=delay))
     assert (site.count("waiting"), site.count("dispatched")) == (size, 0)
-    assert site.app.control.inspect(timeout=30).scheduled() == {"w1@test": []}
     for number in range(3):
         cluster.stop(number, signal.SIGKILL)
     cluster.jobtrackers = [cluster.start(number) for number in range(3)]

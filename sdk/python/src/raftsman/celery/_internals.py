@@ -31,7 +31,7 @@ from celery.utils.collections import LimitedSet
 from celery.utils.imports import load_extension_class_names, symbol_by_name
 from celery.utils.serialization import get_pickled_exception
 from celery.utils.time import maybe_iso8601, maybe_make_aware
-from celery.worker import state
+from celery.worker import control, state
 from kombu.transport import TRANSPORT_ALIASES
 
 #: The tests run on the first and the last minor release of this range.
@@ -65,6 +65,7 @@ _VALIDATION_ERROR = re.compile(
 _WITHDRAWAL = "raftsman_retried_run"
 #: For each application, how many lazy tasks had been declared when they were last registered.
 _declared_counts: weakref.WeakKeyDictionary[Celery, tuple[int, int]] = weakref.WeakKeyDictionary()
+_hooked_consumers: weakref.WeakSet[Any] = weakref.WeakSet()
 _followed_withdrawals = LimitedSet(maxlen=state.REVOKES_MAX)
 
 # Sending
@@ -380,6 +381,15 @@ def hook_consumer(
     consumer.blueprint.on_close = functools.partial(_close_consumer, consumer, consumer.blueprint.on_close)
     if consumer.hub:
         consumer.hub.reset = functools.partial(_reset_event_loop, consumer, consumer.hub.reset)
+    _hooked_consumers.add(consumer)
+    control.Panel.data["scheduled"] = control.Panel.data["dump_schedule"] = _scheduled
+
+
+def _scheduled(panel_state: Any, **options: Any) -> Any:
+    """Replaces `inspect scheduled` for the whole process. An empty list would say that no task is delayed."""
+    if panel_state.consumer in _hooked_consumers:
+        return control.nok("Raftsman's cluster holds the delayed tasks, and no worker; list them with `raftsman job list --queue waiting`")
+    return control.scheduled(panel_state, **options)
 
 
 def _close_consumer(consumer: Any, close: Callable[[], None]) -> None:
