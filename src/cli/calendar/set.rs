@@ -33,8 +33,8 @@ const CHANGE_COLUMNS: [Column; 5] =
 ///
 /// A file replaces only the existing days of the same type (holiday or working day) in the years that
 /// it covers, so next year's file keeps this year's days. Pass files for the same year in one command.
-/// If a file is unreadable or has no dates, nothing changes. A file may have 8 MiB, and a calendar
-/// 10,000 dates. See `raftsman help calendars` for the formats.
+/// If a file is unreadable, has no dates or has doubtful ones, nothing changes. A file may have 8 MiB,
+/// and a calendar 10,000 dates. See `raftsman help calendars` for the formats.
 ///
 /// Examples:
 ///   raftsman calendar set office --weekend sat,sun
@@ -92,6 +92,9 @@ pub(super) struct Set {
     /// Remove all existing holidays and working days first; requires a file
     #[arg(long)]
     replace: bool,
+    /// Import the dates as they are read, although the command doubts some of them
+    #[arg(long)]
+    accept_doubts: bool,
     /// Show the days that would be added, changed or removed, without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -121,8 +124,20 @@ impl Set {
         }
         let wanted = self.calendar(existing.as_ref(), &files, &merged.days);
         let changes = changes(&old_days, &merged.days);
-        let mut warnings = merged.warnings;
-        warnings.extend(self.warnings(&files, &wanted, &changes, today));
+        let mut warnings = [merged.warnings, self.doubts(&files, &wanted, &changes)].concat();
+        if !warnings.is_empty() && !self.accept_doubts {
+            if !self.dry_run {
+                let doubts =
+                    String::from_iter(warnings.iter().map(|doubt| format!("\n  {}", printable(doubt))));
+                return Err(Failure::Conflict(format!(
+                    "nothing was imported, because of these doubts; settle them, or pass --accept-doubts{doubts}"
+                )));
+            }
+            warnings.push(
+                "the import is refused until these doubts are settled, or you pass --accept-doubts".into(),
+            );
+        }
+        warnings.extend(coverage_warning(&files, &wanted, today));
         let request = pb::SetCalendarRequest {
             name: self.name.clone(),
             weekend: wanted.weekend.clone(),
@@ -225,26 +240,21 @@ impl Set {
         }
     }
 
-    fn warnings(
-        &self,
-        files: &[NamedFile],
-        wanted: &pb::Calendar,
-        changes: &[Change],
-        today: Date,
-    ) -> Vec<String> {
-        let mut warnings = Vec::new();
+    /// Returns the reasons to think that the import gets a date wrong.
+    fn doubts(&self, files: &[NamedFile], wanted: &pb::Calendar, changes: &[Change]) -> Vec<String> {
+        let mut doubts = Vec::new();
         for (name, file) in files {
-            warnings.extend(file.warnings.iter().map(|warning| format!("{name}: {warning}")));
+            doubts.extend(file.warnings.iter().map(|warning| format!("{name}: {warning}")));
         }
         if !self.workday_match.is_empty() && !files.iter().any(|(_, file)| file.has_match) {
-            warnings
+            doubts
                 .push("--workday-match matches no entry; check its spelling and the files' encoding".into());
         }
         for (flag, texts) in [("--include", &self.include), ("--exclude", &self.exclude)] {
             let unused = texts
                 .iter()
                 .filter(|text| !files.iter().any(|(_, file)| file.matched_filters.contains(*text)));
-            warnings.extend(unused.map(|text| {
+            doubts.extend(unused.map(|text| {
                 format!("{flag} {text:?} matches no holiday or working day; check its spelling")
             }));
         }
@@ -255,34 +265,21 @@ impl Set {
         let is_suspect =
             |change: &&Change| change.action != REMOVED && change.day.working && is_weekday(&change.day);
         if let Some(change) = changes.iter().find(is_suspect).filter(|_| !self.workday_match.is_empty()) {
-            warnings.push(format!(
+            doubts.push(format!(
                 "{} ({}) becomes a make-up working day although it is not on the weekend; check --workday-match",
                 change.day.date, change.day.name
             ));
         }
         let removed: Vec<&Change> = changes.iter().filter(|change| change.action == REMOVED).collect();
         if let Some(first) = removed.first().filter(|_| !self.replace) {
-            warnings.push(format!(
+            doubts.push(format!(
                 "the import removes {}, starting with {}, because a file replaces the years that it covers; to \
                  combine files for one year, pass them in one command",
                 counted(removed.len(), "existing day", "existing days"),
                 first.day.date
             ));
         }
-        let Ok(covered_until) = wanted.covered_until.parse::<Date>() else { return warnings };
-        let holidays = wanted.days.iter().filter(|day| !day.working);
-        let years: BTreeSet<i16> =
-            holidays.filter_map(|day| Some(day.date.parse::<Date>().ok()?.year())).collect();
-        let gap = (today.year()..=covered_until.year()).find(|year| !years.contains(year));
-        if covered_until < today {
-            warnings
-                .push(format!("the calendar is covered only until {covered_until}; import the current year"));
-        } else if let Some(year) = gap.filter(|_| !years.is_empty() && !files.is_empty()) {
-            warnings.push(format!(
-                "the calendar has no holidays in {year}; only its weekend applies in that year"
-            ));
-        }
-        warnings
+        doubts
     }
 
     fn print(&self, global: &GlobalOptions, files: &[NamedFile], outcome: &Outcome) -> CommandResult {
@@ -324,6 +321,21 @@ impl Set {
             &[Row { id: self.name.clone(), cells: Vec::new(), json }],
         )?)
     }
+}
+
+fn coverage_warning(files: &[NamedFile], wanted: &pb::Calendar, today: Date) -> Option<String> {
+    let covered_until = wanted.covered_until.parse::<Date>().ok()?;
+    if covered_until < today {
+        return Some(format!("the calendar is covered only until {covered_until}; import the current year"));
+    }
+    let holidays = wanted.days.iter().filter(|day| !day.working);
+    let years: BTreeSet<i16> =
+        holidays.filter_map(|day| Some(day.date.parse::<Date>().ok()?.year())).collect();
+    if years.is_empty() || files.is_empty() {
+        return None;
+    }
+    let gap = (today.year()..=covered_until.year()).find(|year| !years.contains(year))?;
+    Some(format!("the calendar has no holidays in {gap}; only its weekend applies in that year"))
 }
 
 /// What the command did, or would do in a dry run.

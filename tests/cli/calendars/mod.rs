@@ -80,9 +80,11 @@ fn imports_merge_by_year_and_type_and_bad_files_change_nothing() {
         let (code, _, stderr) = workspace.run(&format!("calendar set office {flags}"));
         assert!(code == 2 && stderr.contains(expected), "{flags}: {stderr}");
     }
+    let (code, _, stderr) = workspace.run("calendar set office --holidays fixed.csv");
+    assert!(code == 6 && stderr.contains("removes 1 existing day"), "{stderr}");
     assert_eq!(workspace.json("calendar show office"), before);
 
-    workspace.json("calendar set office --holidays fixed.csv");
+    workspace.json("calendar set office --holidays fixed.csv --accept-doubts");
     assert_eq!(workspace.dates("office"), ["2091-05-01", "2091-05-03", "2091-05-04", "2092-05-01"]);
     workspace.json("calendar set office --holidays a.csv --replace --weekend none");
     assert_eq!(workspace.dates("office"), ["2091-05-01", "2091-05-02"]);
@@ -116,6 +118,11 @@ fn a_preview_explains_exclusions_and_warns_about_hidden_make_up_days() {
     let workspace = Workspace::with(&[("cn.csv", &sample("cn.csv"))]);
     let (_, _, stderr) = workspace.run("calendar set cn --holidays cn.csv --dry-run");
     assert!(stderr.contains("--workday-match '补班'"), "{stderr}");
+    for flags in ["", " --workday-match typo", " --workday-match 补班 --exclude typo"] {
+        let (code, _, stderr) = workspace.run(&format!("calendar set cn --holidays cn.csv{flags}"));
+        assert!(code == 6 && stderr.contains("--accept-doubts"), "{flags}: {stderr}");
+    }
+    assert_eq!(workspace.json("calendar list"), json!([]));
     workspace.json("calendar set cn --holidays cn.csv --workday-match 补班");
     let flags = "--calendar cn --tz Asia/Shanghai --after 2026-09-30T12:00:00Z -n 4";
     let (code, stdout, stderr) = workspace.run(&format!("cron preview 0_9_*_*_* {flags}"));
