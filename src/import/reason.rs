@@ -55,7 +55,7 @@ reasons! {
     ClusterRefused = "CLUSTER_REFUSED",
     /// The job was not submitted because the import stopped. Fix its error, and run it again.
     NotTried = "NOT_TRIED",
-    /// The job is suspended, or runs once and is already due, so it is left out of the job file.
+    /// The job runs once and is already due, so it is left out of the job file.
     NotForJobFile = "NOT_FOR_JOB_FILE",
 
     /// The job was due before the import and runs immediately.

@@ -56,6 +56,7 @@ impl JobFileFlags {
             definitions.push(pb::JobDefinition {
                 job: Some(job),
                 stored_secret_params,
+                suspended: planned.suspended,
                 ..Default::default()
             });
             outcomes.push((row, JobOutcome::Written { notes }));
@@ -100,10 +101,8 @@ impl JobFileFlags {
 
 /// Returns why applying the job from a file would start work that the user does not expect.
 fn obstacle(planned: &ImportedJob, now: Timestamp) -> Option<&'static str> {
-    if planned.suspended {
-        return Some(
-            "the job must be suspended, which a job file cannot express; import it without --to-file",
-        );
+    if planned.suspended || planned.job.on_demand() {
+        return None;
     }
     let is_due = match &planned.job.schedule {
         Some(pb::job::Schedule::Cron(_) | pb::job::Schedule::Repeat(_)) => false,
