@@ -34,8 +34,8 @@ impl Check {
                 return Err(unavailable("the JobTracker is not ready; see /readyz for the reason"));
             }
             if self.outbox && !is_serving(HEALTH_SERVICE).await? {
-                return Err(unavailable(
-                    "an outbox is not drained; see the JobTracker's log or `raftsman doctor` for the reason",
+                return Err(Failure::StillPending(
+                    "an outbox is not drained; the JobTracker's log gives the reason".into(),
                 ));
             }
             Ok(())

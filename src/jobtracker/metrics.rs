@@ -192,7 +192,7 @@ pub const METRICS: &[Metric] = &[
     g(
         "raftsman_outbox_info",
         "outbox, state, scope",
-        "Always 1. `state` is `draining`, `standby` (not the leader), `unreachable` or `claimed` (by another \
+        "Always 1. `state` is `draining`, `standby` (a follower that could drain), `connecting`, `unreachable` or `claimed` (by another \
          cluster). `scope` is a hash of the outbox's node groups and kinds.",
     ),
     c("raftsman_outbox_submitted_total", "outbox", "Rows that this process has turned into submits."),

@@ -263,7 +263,7 @@ mod tests {
         for url in [
             "app:hunter2@db/shop",
             "sqlite://app:hunter2@db/shop",
-            "postgres://app:12?hunter2=1@db/shop",
+            "postgres://app:12?hunter2=1@db/shop?schema=a",
             "postgres://app@db/shop?password=a&hunter2=1",
             "postgres://app@db/shop?pass=hunter2",
             "postgres://app:hunter2@db/shop?sslmode=prefer",

@@ -71,6 +71,9 @@ impl Supervisor {
         loop {
             let reading = source::read(&self.options.source).await;
             if reading.files != history.files {
+                if history.files != Files::default() {
+                    raftsman_log::info!(outbox = %self.options.name, "the outbox's URL or CA file has changed; connecting again");
+                }
                 *history = History { files: reading.files.clone(), ..History::default() };
             }
             let result = self.connect_and_work(&reading, submitter, &mut history.host).await;

@@ -124,10 +124,10 @@ def row_merges_only_into_a_job_that_does_its_work(server: Server) -> None:
 
     merged = [row(), row(payload={"b": 2, "a": 1}), row(payload="other", on_conflict="IGNORE")]
     rejected = [row(kind="bill"), row(payload="other"), row(params={"a": "b"}), row(secret_params={"a": "b"})]
-    rejected.append(row(kind="bill", on_conflict="IGNORE"))
+    rejected += [row(kind="bill", on_conflict="IGNORE"), row(trigger_delay="1h")]
     with shop(server) as (cluster, sql, _):
         sql.insert(row(), *merged, *rejected)
-        wait_until(lambda: sql("SELECT count(*), count(error) FROM raftsman_outbox") == [(5, 5)], "only the rejected rows are left")
+        wait_until(lambda: sql("SELECT count(*), count(error) FROM raftsman_outbox") == [(6, 6)], "only the rejected rows are left")
         assert sql("SELECT job FROM raftsman_outbox WHERE error LIKE '%JOB_EXISTS%' ORDER BY seq") == [(each,) for each in rejected]
         [first] = cluster.jobs()
 

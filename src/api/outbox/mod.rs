@@ -86,7 +86,7 @@ impl RowError {
 
     fn out_of_scope(denial: &Rejection) -> RowError {
         let text = format!(
-            "{}; an outbox acts as a token with the scope of outbox.node_groups and outbox.kinds, and tries the row again when they change",
+            "{}; for an outbox, name it in outbox.node_groups or outbox.kinds, and the row is tried again",
             rejection_error(denial)
         );
         RowError { text, is_out_of_scope: true }
@@ -191,10 +191,11 @@ impl OutboxSubmitter {
         if !replies.iter().any(|reply| matches!(reply, SubmitReply::Conflict(_))) {
             return Ok(replies.iter().map(verdict).collect());
         }
+        let now = self.tracker.now();
         let resolve_all = |rows: &Rows<'_>, ()| {
             let resolve = |(job, reply): (&RowJob, &SubmitReply)| match reply {
                 SubmitReply::Conflict(holder) if job.merge != Merge::Never => {
-                    job.merge.resolve(rows, &job.spec, *holder)
+                    job.merge.resolve(rows, &job.spec, *holder, now)
                 }
                 _ => Ok(verdict(reply)),
             };

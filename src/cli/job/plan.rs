@@ -17,10 +17,10 @@ pub(super) struct DryRunFlag {
 
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 #[group(skip)]
-pub(crate) struct RepeatFlag {
+pub(super) struct RepeatFlag {
     /// Go ahead even if successful work that the command does not name runs again
     #[arg(long)]
-    pub(crate) allow_repeat: bool,
+    pub(super) allow_repeat: bool,
 }
 
 /// Prints the result of a dry run.

@@ -46,11 +46,23 @@ impl<'a> Changes<'a> {
     pub(super) async fn plan(
         cluster: &impl Cluster,
         files: &'a JobFiles,
-        steps: Vec<Step<'a>>,
+        mut steps: Vec<Step<'a>>,
         flags: &SetFlags,
     ) -> Result<Changes<'a>, Failure> {
-        let (take_over, allow_repeat) = (flags.take_over, flags.repeats.allow_repeat);
-        let template = pb::ApplyJobsRequest { take_over, allow_repeat, ..Default::default() };
+        let is_unknown = |name: &&String| steps.iter().all(|step| step.definition.job.task_id != **name);
+        if let Some(name) = flags.allow_repeat.iter().flatten().find(is_unknown) {
+            return Err(Failure::usage(
+                "--allow-repeat",
+                format!("names {name:?}, but the files have no job with that name"),
+            ));
+        }
+        for step in &mut steps {
+            step.request.allow_repeat = flags.allows_repeat_of(&step.definition.job.task_id);
+        }
+        // JobTrackers of 0.2.0 know only the request's field.
+        let allow_repeat = flags.allow_repeat.as_ref().is_some_and(Vec::is_empty);
+        let template =
+            pb::ApplyJobsRequest { take_over: flags.take_over, allow_repeat, ..Default::default() };
         let mut it = Changes { steps, template, ..Changes::default() };
         let needs_stored = flags.prune || !files.resources.is_empty() || !it.declarations().is_empty();
         let stored = if needs_stored { Stored::read(cluster).await? } else { Stored::default() };
@@ -173,7 +185,7 @@ impl<'a> Changes<'a> {
                 ));
             }
         }
-        for step in created.iter().filter(|_| !flags.repeats.allow_repeat) {
+        for step in created.iter().filter(|step| !step.request.allow_repeat) {
             let job = &step.definition.job;
             let is_same =
                 |old: &&Obsolete| old.is_active && old.set == step.set() && old.task.task_id == job.task_id;
@@ -198,7 +210,11 @@ impl<'a> Changes<'a> {
             if let Some(again) = definitions
                 .find(|it| it.job.node_group == job.task.node_group && former.contains(&it.job.task_id))
             {
-                let lines = if flags.repeats.allow_repeat { &mut self.notes } else { &mut self.conflicts };
+                let lines = if flags.allows_repeat_of(&again.job.task_id) {
+                    &mut self.notes
+                } else {
+                    &mut self.conflicts
+                };
                 lines.push(format!(
                     "{}: the ended job with this task id was renamed to {new}, so this is a new job that runs again; add \
                      `renamed_from: {new}` to undo the rename, or confirm with --allow-repeat",

@@ -41,11 +41,20 @@ pub(super) struct SetFlags {
     /// Move jobs, gates and calendars from other sets, and replace an operator's limits with those under `gates`
     #[arg(long)]
     pub(super) take_over: bool,
-    #[command(flatten)]
-    pub(super) repeats: crate::job::plan::RepeatFlag,
+    /// Let edited jobs run again although they have ended or started; all of them, or those of --allow-repeat=NAME,NAME
+    #[arg(long, value_name = "NAME", num_args = 0.., require_equals = true, value_delimiter = ',')]
+    pub(super) allow_repeat: Option<Vec<String>>,
 
     #[command(flatten)]
     pub(super) variables: VariableFlags,
+}
+
+impl SetFlags {
+    pub(super) fn allows_repeat_of(&self, task_id: &str) -> bool {
+        self.allow_repeat
+            .as_ref()
+            .is_some_and(|names| names.is_empty() || names.iter().any(|name| name == task_id))
+    }
 }
 
 impl SetFlags {
@@ -177,13 +186,8 @@ pub(super) fn steps(files: &JobFiles, missing: MissingSecret) -> Result<Vec<Step
                 stored_secret_params.push(secret.name.clone());
             }
         }
-        let shared_settings = definition.shared_settings.clone();
-        let request = pb::JobDefinition {
-            job: Some(job),
-            stored_secret_params,
-            shared_settings,
-            ..definition.options.clone()
-        };
+        let request =
+            pb::JobDefinition { job: Some(job), stored_secret_params, ..definition.options.clone() };
         steps.push(Step { definition, request, unavailable, result: pb::ApplyResult::default() });
     }
     if missing == MissingSecret::Fail && !problems.is_empty() {

@@ -35,8 +35,6 @@ pub(super) struct Definition {
     pub(super) mistakes: Vec<String>,
     /// Has only `renamed_from` and `suspended`.
     pub(super) options: pb::JobDefinition,
-    /// The settings that its `defaults` have.
-    pub(super) shared_settings: Vec<String>,
     pub(super) uses: Uses,
     /// The set that its document or `--set` names.
     pub(super) set: Option<String>,
@@ -243,8 +241,7 @@ impl Reader<'_> {
                 let earlier = short_defaults.as_ref().and_then(|defaults| defaults.without_steps(job));
                 let earlier =
                     earlier.map(|defaults| Expansion::new(job, Some(&defaults), SecretSource::Job).node);
-                let shared = short_defaults.as_ref().map(Defaults::shared_settings).unwrap_or_default();
-                self.job(path, set.clone(), expansion, earlier, shared);
+                self.job(path, set.clone(), expansion, earlier);
             }
         }
         Ok(())
@@ -291,7 +288,6 @@ impl Reader<'_> {
         set: Option<String>,
         mut expansion: Expansion<'_>,
         without_step_defaults: Option<Node>,
-        shared_settings: Vec<String>,
     ) {
         let node = with_default_group(expansion.node.clone());
         let (mut job, options, findings) = to_definition(&node);
@@ -338,7 +334,6 @@ impl Reader<'_> {
                 mistakes,
                 secrets: findings.secrets,
                 options,
-                shared_settings,
                 uses,
                 set,
                 path,

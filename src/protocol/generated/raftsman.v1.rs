@@ -1698,6 +1698,9 @@ pub struct SubmitJobResponse {
     /// If the outcome is EXISTS: true if that job has another payload or other steps.
     #[prost(bool, tag = "8")]
     pub has_other_payload: bool,
+    /// If the outcome is EXISTS: true if that job runs at other times. A `trigger_delay` matches any trigger time.
+    #[prost(bool, tag = "9")]
+    pub has_other_schedule: bool,
 }
 /// Request message for JobService.Submit.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1748,6 +1751,9 @@ pub struct SubmitResult {
     /// If the outcome is EXISTS: true if that job has another payload or other steps.
     #[prost(bool, tag = "8")]
     pub has_other_payload: bool,
+    /// If the outcome is EXISTS: true if that job runs at other times. A `trigger_delay` matches any trigger time.
+    #[prost(bool, tag = "9")]
+    pub has_other_schedule: bool,
 }
 /// The reason why a job was rejected.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -16889,7 +16895,7 @@ pub struct ApplyJobsRequest {
     /// Only for a dry run: calendars that count as existing with these days.
     #[prost(message, repeated, tag = "8")]
     pub assumed_calendars: ::prost::alloc::vec::Vec<SetCalendarRequest>,
-    /// If true, a definition may repeat successful work that its edit does not name, and may turn a schedule into an immediate
+    /// If true, a definition may start a job again without a new time, and may turn a schedule into an immediate
     /// run. Otherwise such a definition is refused with PRECONDITION_FAILED.
     #[prost(bool, tag = "9")]
     pub allow_repeat: bool,
@@ -16916,11 +16922,9 @@ pub struct JobDefinition {
     /// that the job need not be applied after the one that declares the gate.
     #[prost(message, repeated, tag = "5")]
     pub fallback_gates: ::prost::alloc::vec::Vec<GateDefinition>,
-    /// The settings that the job shares with others, as through the `defaults` of a file: `shell`, `env`, `dir`, `params` and
-    /// `secret_params`. A change of those does not name this job, so it needs `allow_repeat` to run the job again. A change of the
-    /// first three never names it.
-    #[prost(string, repeated, tag = "6")]
-    pub shared_settings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Like `allow_repeat` of the request, for this job alone.
+    #[prost(bool, tag = "7")]
+    pub allow_repeat: bool,
 }
 /// A gate and its limits.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

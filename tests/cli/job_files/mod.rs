@@ -74,7 +74,7 @@ fn default_shell_reaches_the_steps_of_a_workflow() {
 }
 
 #[test]
-fn edit_of_shared_settings_repeats_nothing_unless_it_is_confirmed() {
+fn edit_repeats_nothing_without_a_new_time_or_a_confirmation() {
     let dev = DevCluster::start();
     let file = "defaults: {env: {SMTP: mial}, params: {zone: a}}\njobs:\n- {name: migrate, command: 'true'}";
     check(&dev, "apply", file, (0, "1 created"));
@@ -83,10 +83,18 @@ fn edit_of_shared_settings_repeats_nothing_unless_it_is_confirmed() {
         file.replace("mial", "mail"),
         file.replace("zone: a", "zone: b"),
         file.replace("env: {SMTP: mial}", "shell: sh"),
+        file.replace(", params: {zone: a}", ""),
+        file.replace("'true'", "'true '"),
+        file.replace("command: 'true'", "http: 'https://shop.example/'"),
     ] {
         check(&dev, "apply", &edited, (6, "run again although it has succeeded"));
     }
-    check(&dev, "apply --allow-repeat", &file.replace("mial", "mail"), (0, "1 created"));
+    let two = file.replace("mial", "mail") + "\n- {name: other, on_demand: true, command: 'true'}";
+    check(&dev, "apply --allow-repeat=other", &two, (6, "run again although it has succeeded"));
+    check(&dev, "apply --allow-repeat=migrat", &two, (2, "no job with that name"));
+    check(&dev, "apply --allow-repeat=other,migrate", &two, (0, "2 created"));
+    dev.ok("job wait migrate");
+    check(&dev, "apply", &file.replace("command:", "trigger_time: '2091-01-01T00:00:00Z', command:"), (0, "1 created"));
 
     let schedule =
         "set: s\ndefaults: {dir: /tmp}\njobs:\n- {name: nightly, cron: '0 3 1 1 *', command: 'true'}";
@@ -94,7 +102,8 @@ fn edit_of_shared_settings_repeats_nothing_unless_it_is_confirmed() {
     check(&dev, "apply", &schedule.replace("cron:", "group: other, cron:"), (6, "both would run"));
     dev.ok("job cancel nightly");
     check(&dev, "apply", &schedule.replace("/tmp", "/usr"), (6, "start again although it has ended"));
-    check(&dev, "apply", &schedule.replace("true", "date"), (0, "1 created"));
+    check(&dev, "apply", &schedule.replace("true", "date"), (6, "start again although it has ended"));
+    check(&dev, "apply", &schedule.replace("0 3", "0 4"), (0, "1 created"));
 }
 
 #[test]

@@ -117,3 +117,27 @@ fn submit_does_not_pass_off_other_work_as_its_own() {
     assert_eq!(submit("echo --payload april --on-conflict ignore"), 0);
     assert_eq!(submit("erase --payload march --on-conflict ignore"), 6);
 }
+
+#[test]
+fn submit_with_another_schedule_is_a_conflict() {
+    let dev = DevCluster::start();
+    for (name, first, second, expected) in [
+        ("a", "--cron @yearly", "--cron @yearly", 0),
+        ("a", "--cron @yearly", "--cron @monthly", 6),
+        ("a", "--cron @yearly", "--cron @yearly --tz Asia/Tokyo", 6),
+        ("a", "--cron @yearly", "--cron @monthly --on-conflict ignore", 0),
+        ("b", "--every 1h", "--every 1h", 0),
+        ("b", "--every 1h", "--every 2h", 6),
+        ("c", "--at 2091-01-01T00:00:00Z", "--at 2092-01-01T00:00:00Z", 6),
+        ("d", "--in 1h", "--in 1h", 0),
+        ("d", "--in 1h", "--cron @yearly", 6),
+    ] {
+        dev.ok(&format!("job submit echo --name {name} {first}"));
+        let (code, _, stderr) = dev.run_line(&format!("job submit echo --name {name} {second}"));
+        assert_eq!(
+            (code, stderr.contains("another schedule")),
+            (expected, expected != 0),
+            "{second}: {stderr}"
+        );
+    }
+}

@@ -190,7 +190,7 @@ async fn secrets_are_kept_and_a_viewer_cannot_test_a_guess() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_ended_job_is_created_again_only_if_its_definition_changes() {
+async fn an_ended_job_is_created_again_only_for_a_confirmed_change() {
     let (cluster, api) = start().await;
     let jobs = [job("a", json!({}))];
     apply(&api, "team", &jobs).await;
@@ -199,7 +199,10 @@ async fn an_ended_job_is_created_again_only_if_its_definition_changes() {
     let listed = api.ok("ListJobSet", json!({ "job_set": "team" })).await;
     assert_eq!(column(&listed["members"], "/active"), json!([false]));
     let changed = [job("a", json!({ "payload": "new" }))];
-    assert_eq!(outcomes(&apply(&api, "team", &changed).await), json!(["CREATED"]));
+    assert_eq!(outcomes(&apply(&api, "team", &changed).await), json!(["REFUSED"]));
+    let mut confirmed = request("team", &changed);
+    confirmed["jobs"][0]["allow_repeat"] = true.into();
+    assert_eq!(outcomes(&api.ok("ApplyJobs", confirmed).await), json!(["CREATED"]));
     cluster.stop().await;
 }
 

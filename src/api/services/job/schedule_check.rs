@@ -26,6 +26,15 @@ pub(crate) fn check(tracker: &dyn Backend, spec: &JobSpec, now: Timestamp) -> Re
     check_schedule(spec, calendar.as_deref(), from).map_err(|violation| vec![violation])
 }
 
+/// Whether a new definition asks for other times than the stored job has.
+pub(crate) fn has_other_times(stored: &JobSpec, new: &JobSpec, now: Timestamp) -> bool {
+    let mut retimed = JobSpec { schedule: new.schedule.clone(), ..stored.clone() };
+    let (times, new) = (&mut *retimed.extension, &new.extension);
+    (times.start, times.end, times.calendar, times.shift) =
+        (new.start, new.end, new.calendar.clone(), new.shift);
+    !retimed.is_equivalent_to(stored, now)
+}
+
 /// Whether a change needs the check. A job whose last occurrence has passed can still change in other respects. An earlier end
 /// needs none either, because it ends the schedule if it leaves no occurrence. The start may be removed with it.
 pub(crate) fn changes_timing(before: &JobSpec, after: &JobSpec) -> bool {

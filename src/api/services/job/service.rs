@@ -81,6 +81,7 @@ impl JobService for JobHandler {
             plan: result.plan,
             existing_kind: result.existing_kind,
             has_other_payload: result.has_other_payload,
+            has_other_schedule: result.has_other_schedule,
         }))
     }
 

@@ -40,6 +40,7 @@ pub(crate) async fn submit(
         return Err(RpcError::not_applied(Reason::RequestTooLarge, text).into());
     }
     let (now, by) = (tracker.now(), submitter());
+    let delayed = Vec::from_iter(request.jobs.iter().map(has_delay));
     let parsed: Vec<Result<Arc<JobSpec>, Vec<FieldError>>> =
         request.jobs.into_iter().map(|job| validate(tracker, job, now, &by).map(Arc::new)).collect();
     let jobs: Vec<Arc<JobSpec>> = parsed.iter().filter_map(|parsed| parsed.as_ref().ok().cloned()).collect();
@@ -63,7 +64,8 @@ pub(crate) async fn submit(
             (SubmitReply::Rejected, Err(violations)) => result = rejected_job(violations),
             (_, Ok(spec)) if result.refusal.is_none() => {
                 if let SubmitReply::Exists(job) = reply {
-                    describe_existing(tracker, (&done, *job), &spec, &mut result).await?;
+                    describe_existing(tracker, (&done, *job), (&spec, delayed[position]), &mut result)
+                        .await?;
                 }
                 let unplanned = || Plan { items: Vec::new(), warnings: spec.warnings(None) };
                 result.plan = plan_field(
@@ -119,7 +121,7 @@ fn check_mistakes(tracker: &dyn Backend, spec: &JobSpec) -> Result<(), Vec<Field
 async fn describe_existing(
     tracker: &dyn Backend,
     (done, job): (&Committed, JobId),
-    submitted: &JobSpec,
+    (submitted, has_delay): (&JobSpec, bool),
     result: &mut pb::SubmitResult,
 ) -> Result<(), Status> {
     let row = read_after_entry(tracker, done.index, |machine| machine.tables().job(job)).await?;
@@ -127,8 +129,23 @@ async fn describe_existing(
         result.existing_kind = row.spec.kind.to_string();
         result.has_other_payload = !is_same_payload(&row.spec.payload, &submitted.payload)
             || row.spec.extension.workflow != submitted.extension.workflow;
+        result.has_other_schedule = has_other_schedule(&row.spec, (submitted, has_delay), tracker.now());
     }
     Ok(())
+}
+
+pub(crate) fn has_delay(job: &pb::Job) -> bool {
+    matches!(job.schedule, Some(pb::job::Schedule::TriggerDelay(_)))
+}
+
+/// A delay gives another time at each submit, so it matches any trigger time.
+pub(crate) fn has_other_schedule(
+    stored: &JobSpec,
+    (submitted, has_delay): (&JobSpec, bool),
+    now: Timestamp,
+) -> bool {
+    !(has_delay && stored.job_type() == submitted.job_type())
+        && schedule_check::has_other_times(stored, submitted, now)
 }
 
 /// Whether checking the request may take long enough to delay heartbeats on the same thread.

@@ -22,7 +22,7 @@ use raftsman_state_machine::schema::row::Row;
 use raftsman_state_machine::{BaseError, Command, Key, ReadRows, Rows, Tables, planner};
 
 use super::field_changes::{changed_secrets, field_changes};
-use super::settings_edit::SettingsEdit;
+use super::restart::Restart;
 use super::{apply_options, apply_results, apply_warnings, list_revisions, task_key};
 use crate::common::handler_support::rejection_error;
 use crate::common::planning::{Repeats, plan_field, unconfirmed};
@@ -57,7 +57,7 @@ pub(super) struct Planned {
     /// The job that was last applied under this task key.
     pub(super) member_job: Option<JobId>,
     warnings: Vec<Warning>,
-    settings_edit: Option<SettingsEdit>,
+    restart: Option<Restart>,
 }
 
 /// One definition of the request after validation.
@@ -107,9 +107,7 @@ impl Planner<'_> {
         let claimed = planner.claimed(definitions.clone())?;
         let planner = JobPlanner { definitions: &planner.declaring(definitions)?, ..planner };
         let groups = apply_warnings::node_groups(rows)?;
-        for (Parsed { task, definition, mut violations }, wanted) in
-            parsed.into_iter().zip(&self.request.jobs)
-        {
+        for Parsed { task, definition, mut violations } in parsed {
             let mut planned = None;
             if let Some(definition) = definition {
                 let plan = self.plan_definition(&planner, &definition, &claimed)?;
@@ -124,7 +122,7 @@ impl Planner<'_> {
                 if violations.is_empty() || is_kept || stays_expired {
                     let error = reference_error(&planner, &definition, &plan)?;
                     let mut described = self.describe(&planner, definition, &plan)?;
-                    described.settings_edit = SettingsEdit::of(rows, &plan, &wanted.shared_settings)?;
+                    described.restart = Restart::of(rows, &plan, self.now)?;
                     if plan.result.outcome == ApplyOutcome::Created
                         && plan.member.is_none()
                         && plan.suspends.is_none()
@@ -145,7 +143,7 @@ impl Planner<'_> {
                 write: None,
                 member_job: None,
                 warnings: Vec::new(),
-                settings_edit: None,
+                restart: None,
             });
             jobs.push(planned);
         }
@@ -163,11 +161,13 @@ impl Planner<'_> {
         };
         let (mut plans, count) =
             (tables.plan_apply(&command, &self.assumed, self.now)?.plans.into_iter(), jobs.len());
-        for job in jobs {
+        for (job, wanted) in jobs.iter_mut().zip(&self.request.jobs) {
             let mut plan: planner::Plan = job.write.as_ref().and_then(|_| plans.next()).unwrap_or_default();
-            job.warnings.extend(job.settings_edit.and_then(|edit| edit.warning(&plan)));
+            job.warnings.extend(job.restart.and_then(|restart| restart.warning(&plan)));
             plan.warnings.append(&mut job.warnings);
-            Repeats::Refused.unless_allowed(self.request.allow_repeat).confirm(&mut plan);
+            Repeats::Refused
+                .unless_allowed(self.request.allow_repeat || wanted.allow_repeat)
+                .confirm(&mut plan);
             if job.write.is_some()
                 && let Some(error) = unconfirmed(&plan)
             {
@@ -398,7 +398,7 @@ impl Planner<'_> {
             write: plan.needs_write.then_some(definition),
             member_job,
             warnings,
-            settings_edit: None,
+            restart: None,
         })
     }
 

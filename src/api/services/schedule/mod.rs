@@ -18,8 +18,8 @@ mod list_revisions;
 mod list_schedules;
 mod prune_jobs;
 mod put_schedule;
+mod restart;
 pub(super) mod rollback_job;
-mod settings_edit;
 mod task_holder;
 mod upcoming;
 

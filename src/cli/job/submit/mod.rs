@@ -39,7 +39,7 @@ impl Submit {
         let waiter = self.wait.then_some(Waiter { global, timeout: self.wait_timeout, raw: self.raw });
         let (fail_store, preview) = (self.fail_store.take(), self.preview);
         let request_id = self.request_id.clone().unwrap_or_else(random_request_id);
-        let accepts_other_payload = self.on_conflict.is_some();
+        let accepts_existing = self.on_conflict.is_some();
         let job = self.into_job(payload)?;
         if let Some(directory) = fail_store {
             return submit_or_save(global, job, &directory, waiter).await;
@@ -74,7 +74,7 @@ impl Submit {
         if let Some(rejection) = result.refusal {
             return Err(parse_error(rejection));
         }
-        check_existing(&result, &task_id, (&kind, accepts_other_payload))?;
+        check_existing(&result, &task_id, (&kind, accepts_existing))?;
         print_warnings(result.plan.as_ref());
         let outcome = enum_name(result.outcome().as_str_name(), "SUBMIT_OUTCOME_");
         explain_outcome(&result.job_id, &task_id, schedule.as_ref(), outcome);
@@ -99,12 +99,15 @@ impl Submit {
 fn check_existing(
     result: &pb::SubmitResult,
     task_id: &str,
-    (kind, accepts_other_payload): (&str, bool),
+    (kind, accepts_existing): (&str, bool),
 ) -> CommandResult {
+    let accept = ", or with `--on-conflict ignore` to accept that job";
     let (difference, remedy) = if !result.existing_kind.is_empty() && result.existing_kind != kind {
         (format!("the kind {}", result.existing_kind), "")
-    } else if result.has_other_payload && !accepts_other_payload {
-        ("another payload".to_owned(), ", or with `--on-conflict ignore` to accept that job")
+    } else if result.has_other_payload && !accepts_existing {
+        ("another payload".to_owned(), accept)
+    } else if result.has_other_schedule && !accepts_existing {
+        ("another schedule".to_owned(), accept)
     } else {
         return Ok(());
     };

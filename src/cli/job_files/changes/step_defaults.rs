@@ -46,7 +46,7 @@ pub(super) async fn keep_started_workflows(
             && step.result.outcome() == ApplyOutcome::Created
             && !step.result.joined
             && earlier.result.outcome() != ApplyOutcome::Created
-            && !template.allow_repeat
+            && !step.request.allow_repeat
         {
             kept.conflicts.push(format!(
                 "{place}: the workflow ran without `defaults` in its steps, and would repeat its successful steps with \

@@ -43,12 +43,6 @@ impl<'a> Defaults<'a> {
         (Defaults { written, expanded, reach_steps: true }, problems)
     }
 
-    /// Returns the `shared_settings` of the jobs that have these defaults.
-    pub(super) fn shared_settings(&self) -> Vec<String> {
-        let settings = command::SETTINGS.into_iter().chain(["params", "secret_params"]);
-        settings.filter(|key| self.expanded.entry(key).is_some()).map(str::to_owned).collect()
-    }
-
     /// Returns the same defaults for the job alone, if they would otherwise reach any of its steps.
     pub(super) fn without_steps(&self, job: &Node) -> Option<Defaults<'a>> {
         let has_setting =

@@ -18,9 +18,11 @@ impl TestCluster {
             read("jobs.yaml", documents.collect::<Vec<_>>().join("\n---\n").replace("DAILY", DAILY)).unwrap();
         let [prune, allow_empty, all_sets, take_over] =
             ["--prune", "--allow-empty", "--all-sets", "--take-over"].map(|flag| flags.contains(flag));
-        let output = match self
-            .plan(&files, &SetFlags { prune, allow_empty, all_sets, take_over, ..Default::default() })
-        {
+        let allow_repeat = flags.contains("--allow-repeat").then(Vec::new);
+        let output = match self.plan(
+            &files,
+            &SetFlags { prune, allow_empty, all_sets, take_over, allow_repeat, ..Default::default() },
+        ) {
             Ok(mut changes) => self
                 .write(&mut changes)
                 .err()
@@ -69,7 +71,7 @@ fn tuning_repeats_no_job_even_in_the_first_apply_after_an_upgrade() {
         it.fork().expect(
             "",
             "jobs: [{task_id: a, payload: new}]",
-            if is_unknown { "before the upgrade" } else { "1 created" },
+            if is_unknown { "before the upgrade" } else { "undo its edit" },
         );
         it.fork().expect("", "jobs: [{task_id: a, trigger_time: '2040-01-01T00:00:00Z'}]", "1 created");
         it.fork().expect(
@@ -78,7 +80,7 @@ fn tuning_repeats_no_job_even_in_the_first_apply_after_an_upgrade() {
             "1 ended, 0 pruned; 1 job renamed []",
         );
         it.expect("", "jobs: [{task_id: a, run_timeout: 2h}]", "1 ended");
-        it.expect("", "jobs: [{task_id: a, payload: new}]", "1 created");
+        it.expect("--allow-repeat", "jobs: [{task_id: a, payload: new}]", "1 created");
     }
 }
 

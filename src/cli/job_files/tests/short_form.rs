@@ -136,8 +136,7 @@ fn rewriting_a_finished_job_in_the_short_form_reruns_nothing() {
     let apply = |fields: &str| {
         let files = read("a.yaml", format!("jobs: [{{{fields}}}]")).unwrap();
         let mut changes = cluster.plan(&files, &SetFlags::default()).unwrap();
-        cluster.write(&mut changes).unwrap();
-        changes.summary()
+        cluster.write(&mut changes).err().unwrap_or_else(|| changes.summary())
     };
     let short = "name: a, group: g, command: make, retries: 1, timeout: 1h";
     apply("task_id: a, node_group: g, kind: sh, payload: make, retry: {retries_max: 1}, run_timeout: 1h");
@@ -145,7 +144,7 @@ fn rewriting_a_finished_job_in_the_short_form_reruns_nothing() {
     cluster.state().work("g");
     cluster.state().wait(DAY);
     assert!(apply(short).contains("1 ended"));
-    assert!(apply(&short.replace("make", "make all")).contains("1 created"));
+    assert!(apply(&short.replace("make", "make all")).contains("would run again"));
 }
 
 #[test]

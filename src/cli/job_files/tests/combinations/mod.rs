@@ -37,6 +37,7 @@ const REQUIRED: &[&str] = &[
     "resource updated",
     "limits ignored",
     "refused",
+    "repeat refused",
     "upgraded",
     "outdated declaration exported",
 ];
@@ -193,6 +194,7 @@ impl Case<'_> {
             allow_empty: true,
             all_sets: true,
             take_over: self.rng.bool(),
+            allow_repeat: round.is_multiple_of(2).then(Vec::new),
             ..Default::default()
         };
         let files = self.read_files(if flags.take_over { "apply --take-over" } else { "apply" });
@@ -214,6 +216,9 @@ impl Case<'_> {
             )?;
             let after = View::of(&self.cluster);
             self.check_jobs(&changes, &before, &after)?;
+            if flags.allow_repeat.is_none() {
+                self.check_repeats(&changes, &before)?;
+            }
             self.check_resources(&changes, &after)?;
             let [before, after] = [before, after].map(|view| view.without(|job| &mut job.job_set));
             check(changes.has_differences() || before == after, "diff shows every change", (before, after))?;
@@ -245,7 +250,7 @@ impl Case<'_> {
     }
 
     /// Each refusal must have a cause in the files.
-    fn check_refusals(&self, changes: &Changes<'_>, flags: &SetFlags) -> Checked {
+    fn check_refusals(&mut self, changes: &Changes<'_>, flags: &SetFlags) -> Checked {
         for refusal in refusals(changes) {
             let is_about = |text: &str| refusal.contains(text);
             let job = self.files.jobs.iter().find(|job| refusal.starts_with(&format!("{}:", job.task_id)));
@@ -254,7 +259,12 @@ impl Case<'_> {
             let is_new = job.is_some_and(|job| {
                 self.applied.get(&job.number).is_none_or(|old| old.schedule != job.schedule)
             });
-            let has_cause = is_about("other limits") && GATES.into_iter().any(|gate| declarations(gate) > 1)
+            let is_edited = job.is_some_and(|job| {
+                self.applied.get(&job.number).is_none_or(|old| old.version != job.version)
+            });
+            self.reached.extend(is_about("undo its edit").then(|| "repeat refused".to_owned()));
+            let has_cause = is_about("undo its edit") && is_edited && flags.allow_repeat.is_none()
+                || is_about("other limits") && GATES.into_iter().any(|gate| declarations(gate) > 1)
                 || is_about("GATE_NOT_FOUND")
                     && declarations(gate) == 0
                     && !self.files.gates.contains_key(gate)
@@ -263,6 +273,22 @@ impl Case<'_> {
                 || is_new
                     && ["no occurrence", "type cannot change", "already started"].into_iter().any(is_about);
             check(has_cause, "valid files apply", &refusal)?;
+        }
+        Ok(())
+    }
+
+    fn check_repeats(&self, changes: &Changes<'_>, before: &View) -> Checked {
+        for step in changes.steps.iter().filter(|step| step.result.outcome() == ApplyOutcome::Created) {
+            let new = &step.definition.job;
+            let Some(old) = before.jobs.get(&new.task_id).filter(|old| !old.job_set.is_empty()) else {
+                continue;
+            };
+            let is_plain = old.spec.as_ref().is_some_and(|spec| spec.steps.is_empty());
+            let has_no_time =
+                matches!(new.schedule, None | Some(pb::job::Schedule::RealTime(_))) && !new.on_demand();
+            let repeats =
+                is_plain && has_no_time && !step.request.suspended && old.state() == pb::JobState::Succeeded;
+            check(!repeats, "a success repeats only on request", new)?;
         }
         Ok(())
     }
