@@ -16922,6 +16922,9 @@ pub struct JobDefinition {
     /// that the job need not be applied after the one that declares the gate.
     #[prost(message, repeated, tag = "5")]
     pub fallback_gates: ::prost::alloc::vec::Vec<GateDefinition>,
+    /// Ignored.
+    #[prost(string, repeated, tag = "6")]
+    pub shared_settings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Like `allow_repeat` of the request, for this job alone.
     #[prost(bool, tag = "7")]
     pub allow_repeat: bool,

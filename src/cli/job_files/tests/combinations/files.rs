@@ -254,6 +254,7 @@ fn every_field_is_generated() {
         "suspended",
         "debounce",
         "fallback_gates",
+        "shared_settings",
         "allow_repeat",
     ];
     let not_in_files = ["trigger_delay", "on_conflict", "trace", "each_item", "planned_times"];
