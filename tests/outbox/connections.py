@@ -30,24 +30,23 @@ def create_certificate(folder: Path, name: str, *options: object) -> tuple[Path,
 
 
 def second_cluster_takes_nothing_until_the_claim_moves(server: Server) -> None:
-    with shop(server) as (first, sql, name):
-        with outbox_cluster(server.binary, server.url(name)) as second:
-            first.kill(0)
-            sql.insert(job("waits"))
-            assert "raftsman outbox claim" in second.wait_for_alarm("outbox_claimed")
-            assert second.doctor() == "wrong: another cluster has claimed its table"
-            second.jobtrackers[0].wait_for_output(f"raftsman outbox claim --url-file {second.url_file}")
-            assert second.passes_health_check("--ready") and not second.passes_health_check("--outbox")
-            assert (second.submits(), sql.rows_left()) == ({}, 1)
-            first.start_again(0)
-            wait_until_empty(sql)
+    with shop(server) as (first, sql, name), outbox_cluster(server.binary, server.url(name)) as second:
+        first.kill(0)
+        sql.insert(job("waits"))
+        assert "raftsman outbox claim" in second.wait_for_alarm("outbox_claimed")
+        assert second.doctor() == "wrong: another cluster has claimed its table"
+        second.jobtrackers[0].wait_for_output(f"raftsman outbox claim --url-file {second.url_file}")
+        assert second.passes_health_check("--ready") and not second.passes_health_check("--outbox")
+        assert (second.submits(), sql.rows_left()) == ({}, 1)
+        first.start_again(0)
+        wait_until_empty(sql)
 
-            second.output("outbox", "claim", "--url-file", second.url_file)
-            sql.insert(job("later"))
-            second.wait_for_submits("later")
-            wait_until(lambda: second.passes_health_check("--outbox"), "the second cluster is healthy")
-            first.wait_for_alarm("outbox_claimed")
-            assert first.submits() == {"waits": 1}
+        second.output("outbox", "claim", "--url-file", second.url_file)
+        sql.insert(job("later"))
+        second.wait_for_submits("later")
+        wait_until(lambda: second.passes_health_check("--outbox"), "the second cluster is healthy")
+        first.wait_for_alarm("outbox_claimed")
+        assert first.submits() == {"waits": 1}
 
 
 def all_development_clusters_share_one_claim(server: Server) -> None:

@@ -388,7 +388,7 @@ def hook_consumer(
 def _scheduled(panel_state: Any, **options: Any) -> Any:
     """Replaces `inspect scheduled` for the whole process. An empty list would say that no task is delayed."""
     if panel_state.consumer in _hooked_consumers:
-        return control.nok("Raftsman's cluster holds the delayed tasks, and no worker; list them with `raftsman job list --queue waiting`")
+        return control.nok("the cluster holds the delayed tasks; list them with `raftsman job list --queue waiting`")
     return control.scheduled(panel_state, **options)
 
 
