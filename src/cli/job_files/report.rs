@@ -182,7 +182,9 @@ fn describe(step: &Step<'_>) -> Vec<String> {
             '~'
         }
         pb::ApplyOutcome::Ended => {
-            details.push("has ended, and is created again only if its work or schedule changes".into());
+            details.push(
+                "has ended; to run it again, give it a new time, or edit it and pass --allow-repeat".into(),
+            );
             if result.renamed { '~' } else { '=' }
         }
         _ if details.is_empty() => return details,

@@ -7,22 +7,22 @@ use std::ops::Range;
 
 use super::syntax::{Command, Dialect, Form, List, ListIndex, Operator, Pipeline, Role, Syntax, parse};
 
-/// Surrounds a command that writes to a pipe. If it fails, `read -t 0` shows whether its reader has gone. SIGPIPE is then no failure.
-/// Nor is another exit code, which is how curl and Python report a closed pipe, unless `-e` stops the script for it: that code is
-/// ambiguous, so it may fail the run but must not select a branch. Bash 3 lacks `read -t 0`. The command is in the background
-/// because `-e` would not apply inside it on the left of `||`.
-const BASH_WRITER: [&str; 2] = [
+/// Surrounds a command that writes to a pipe. If it fails, `read -t 0` shows whether its reader has gone, and SIGPIPE is then no
+/// failure. Bash 3 lacks `read -t 0`. The command is in the background because `-e` would not apply inside it on the left of `||`.
+const BASH_WRITER: [&str; 3] = [
     "{ ( ",
     " ) <&0 & { command wait $! || { raftsman_code=$?; trap - ERR; \
      command read -t 0 <&1 || case $raftsman_code:$BASH_VERSION in (141:3*) ;; (*) exit $raftsman_code; esac; \
-     case $raftsman_code in (141) ;; (*) (exit $raftsman_code); :; esac; }; } 2>/dev/null; }",
+     case $raftsman_code in (141) ;; (*) ",
+    "; esac; }; } 2>/dev/null; }",
 ];
 /// The same for sh, which empties the stdin of a background command before it redirects. In dash, `read -t` exits with 2.
-const SH_WRITER: [&str; 2] = [
+const SH_WRITER: [&str; 3] = [
     "{ ( ",
     " ) <&7 7<&- & { command wait $! || { raftsman_code=$?; \
      command read -t 0 <&1 || case $raftsman_code:$? in (141:2) ;; (*) exit $raftsman_code; esac; \
-     case $raftsman_code in (141) ;; (*) (exit $raftsman_code); :; esac; }; } 2>/dev/null; } 7<&0",
+     case $raftsman_code in (141) ;; (*) ",
+    "; esac; }; } 2>/dev/null; } 7<&0",
 ];
 /// The cases of `$?:$-` in which a command has failed. It fails again in a place where `-e` applies, if that is set.
 const FAILED: &str = "(*e*) (exit $?);; (*) (exit $?) && :; esac";
@@ -32,7 +32,7 @@ const FALSE: &str = "(1:*) ! :;; ";
 const NOT_FOUND: &str = "(1:*|127:*) ! :;; ";
 /// Most shells clear `-e` in a substitution. This precedes an assignment, and replaces the opening parenthesis.
 const CAPTURE: [&str; 2] = ["raftsman_options=$- ", "(case $raftsman_options in (*e*) set -e; esac; "];
-/// Precedes the call of a function in a substitution. The trap of `strict` then finds the function's failures, which would be lost
+/// Precedes the call of a function in a substitution. The trap of `strict` then reports the function's failures, which would be lost
 /// if the substitution is an argument.
 const WATCH: &str = "raftsman_subshell=$BASH_SUBSHELL raftsman_depth=${#FUNCNAME[@]}; ";
 
@@ -43,10 +43,29 @@ pub(super) enum Pipes {
     Unchecked,
 }
 
+/// What the later commands of a pipe make of a writer's exit code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reader {
+    /// It ends in a search for one match. A match is the answer whatever the writer does next, and the pipe fails without one.
+    Search,
+    /// A filter that may stop once it has what it needs. curl and Python then exit with a code of their own. That code is ambiguous,
+    /// so it may stop the script but must not select a branch.
+    Filter,
+    /// Any exit code but that of SIGPIPE is a failure, also if the reader has finished, as `tar x` does at the end of an archive.
+    Other,
+}
+
 /// Returns `None` if the script has a syntax error.
 pub(super) fn add_checks(script: &str, dialect: Dialect, pipes: Pipes) -> Option<String> {
     let syntax = parse(script, dialect)?;
-    let mut editor = Editor { script, syntax: &syntax, dialect, pipes, edits: Vec::new() };
+    let mut editor = Editor {
+        script,
+        syntax: &syntax,
+        dialect,
+        pipes,
+        unwatched: unwatched(script, &syntax),
+        edits: Vec::new(),
+    };
     syntax.lists.iter().for_each(|list| editor.list(list));
     // The sort is stable, and the edits of one list are made from left to right.
     editor.edits.sort_by_key(|(span, _)| span.start);
@@ -64,6 +83,7 @@ struct Editor<'a> {
     syntax: &'a Syntax,
     dialect: Dialect,
     pipes: Pipes,
+    unwatched: Vec<Range<usize>>,
     edits: Vec<(Range<usize>, String)>,
 }
 
@@ -77,7 +97,8 @@ impl Editor<'_> {
         }
         let span = list.pipelines[0].span.start..last.span.end;
         let is_whole_script = self.script[span.clone()] == *self.script.trim();
-        let is_checked = list.role == Role::Statement && !is_whole_script && !self.jumps(last);
+        let is_watched = !self.unwatched.iter().any(|unwatched| unwatched.contains(&span.start));
+        let is_checked = list.role == Role::Statement && is_watched && !is_whole_script && !self.jumps(last);
         let is_and = |pipeline: &&Pipeline| pipeline.operator.is_some_and(|operator| operator.text == "&&");
         // A later `||` handles the failures before it.
         let unhandled = if is_checked { others.iter().rev().take_while(is_and).count() } else { 0 };
@@ -95,7 +116,9 @@ impl Editor<'_> {
             self.insert(span.start, "if { ");
         }
         for (index, pipeline) in list.pipelines.iter().enumerate() {
-            pipeline.commands.iter().for_each(|command| self.command(command));
+            for (position, command) in pipeline.commands.iter().enumerate() {
+                self.command(command, reader(&pipeline.commands[position + 1..]));
+            }
             if let Some(operator) = pipeline.operator
                 && unhandled.contains(&index)
             {
@@ -118,17 +141,23 @@ impl Editor<'_> {
         }
     }
 
-    fn command(&mut self, command: &Command) {
+    fn command(&mut self, command: &Command, reader: Reader) {
         // These two show the state of the main shell only if they are directly in the pipe.
         let needs_main_shell = matches!(program(command), Some(("jobs" | "trap", _)));
         match (command.operator, &command.form) {
             (Some(operator), _) if self.pipes == Pipes::Checked && !needs_main_shell => {
-                let [before, after] = if self.dialect == Dialect::Bash { BASH_WRITER } else { SH_WRITER };
+                let [start, middle, end] =
+                    if self.dialect == Dialect::Bash { BASH_WRITER } else { SH_WRITER };
+                let (before, after) = match reader {
+                    Reader::Search => ("{ ( ", " ) || :; }".to_owned()),
+                    Reader::Filter => (start, format!("{middle}(exit $raftsman_code); :{end}")),
+                    Reader::Other => (start, format!("{middle}exit $raftsman_code{end}")),
+                };
                 self.insert(command.span.start, before);
                 if operator.text == "|&" {
                     self.insert(command.span.end, " 2>&1");
                 }
-                self.insert(command.span.end, after);
+                self.insert(command.span.end, &after);
                 self.replace(operator, "|");
             }
             (None, Form::Capture { span, body }) => {
@@ -153,22 +182,17 @@ impl Editor<'_> {
     }
 
     fn calls_function(&self, command: &Command) -> bool {
-        matches!(&command.form, Form::Simple(words) if words.first().is_some_and(|name| self.syntax.functions.contains(name)))
+        let Form::Simple(words) = &command.form else { return false };
+        self.syntax.functions.iter().any(|function| words.first() == Some(&function.name))
     }
 
     /// Whether the exit code 1 means false, rather than failed.
     fn is_test(&self, pipeline: &Pipeline) -> bool {
         let Some(command) = pipeline.commands.last() else { return false };
-        let is_quiet = |word: &String| match word.strip_prefix("--") {
-            Some(name) => name == "quiet" || name == "silent",
-            None => word.starts_with('-') && word.contains('q'),
-        };
         pipeline.is_negated
             || match (&command.form, program(command)) {
                 (Form::Test, _) | (_, Some(("test" | "[", _))) => true,
-                (_, Some(("grep" | "egrep" | "fgrep" | "zgrep", arguments))) => {
-                    arguments.iter().any(is_quiet)
-                }
+                _ if grep_arguments(command).iter().any(|word| is_quiet(word)) => true,
                 (Form::Group(body) | Form::Subshell(body), _) => {
                     self.last_pipelines(body).iter().all(|inner| self.is_test(inner))
                 }
@@ -197,6 +221,59 @@ impl Editor<'_> {
 
     fn replace(&mut self, operator: Operator, text: &str) {
         self.edits.push((operator.at..operator.at + operator.text.len(), text.to_owned()));
+    }
+}
+
+/// Returns the parts whose exit code nobody may read: background jobs, process substitutions, traps, and the functions that they name.
+/// To stop there would drop work without a trace.
+fn unwatched(script: &str, syntax: &Syntax) -> Vec<Range<usize>> {
+    let mut spans = Vec::new();
+    for list in &syntax.lists {
+        let is_detached = matches!(list.role, Role::Background | Role::Process);
+        let commands = list.pipelines.iter().flat_map(|pipeline| &pipeline.commands);
+        let is_unwatched = |command: &&Command| is_detached || matches!(program(command), Some(("trap", _)));
+        spans.extend(commands.filter(is_unwatched).map(|command| command.span.clone()));
+    }
+    let mut functions = Vec::from_iter(&syntax.functions);
+    let mut searched = 0;
+    while let Some(span) = spans.get(searched).cloned() {
+        let words =
+            Vec::from_iter(script[span].split(|c: char| c.is_whitespace() || "\"'`;&|()<>".contains(c)));
+        spans.extend(
+            functions
+                .extract_if(.., |function| words.contains(&&*function.name))
+                .map(|function| function.span.clone()),
+        );
+        searched += 1;
+    }
+    spans
+}
+
+fn reader(later: &[Command]) -> Reader {
+    let arguments = later.last().map(grep_arguments).unwrap_or_default();
+    let is_filter =
+        |command| matches!(program(command), Some(("head" | "awk" | "gawk" | "sed" | "read" | "grep", _)));
+    if arguments.iter().any(|word| is_quiet(word)) {
+        Reader::Search
+    } else if later.iter().any(is_filter) {
+        Reader::Filter
+    } else {
+        Reader::Other
+    }
+}
+
+/// Returns no arguments for another program.
+fn grep_arguments(command: &Command) -> &[String] {
+    match program(command) {
+        Some(("grep" | "egrep" | "fgrep" | "zgrep", arguments)) => arguments,
+        _ => &[],
+    }
+}
+
+fn is_quiet(argument: &str) -> bool {
+    match argument.strip_prefix("--") {
+        Some(name) => name == "quiet" || name == "silent",
+        None => argument.starts_with('-') && argument.contains('q'),
     }
 }
 

@@ -19,6 +19,10 @@ esac
 
 /// No part of these fails unhandled, so their output and exit code are those of a plain shell.
 const CORRECT: &[&str] = &[
+    "while read -r name; do echo \"$name\"; done < <(for name in absent log; do ls $name 2> /dev/null && echo found; done)",
+    "each() {\n  for name in absent log; do show $name; done\n}\nshow() {\n  ls $1 2> /dev/null && echo found\n  :\n}\neach &\nwait",
+    "cleanup() {\n  ls absent 2> /dev/null && rm absent\n  echo cleaned\n}\ntrap cleanup EXIT\necho working",
+    "if { echo inactive; exit 3; } | grep -q inactive; then echo start; fi",
     "owner() {\n  grep -q absent log || return 1\n}\nreport() {\n  echo \"[$(owner)] [$(grep absent log)]\"\n}\necho \"$(report)\"",
     "ids() {\n  grep absent log\n  echo none\n}\nif [ \"$(ids)\" ]; then echo some; fi\nset +e\necho \"$(ids)\"",
     "if cat log | grep -q '^id-7$'; then echo skip; else echo send; fi",
@@ -80,6 +84,10 @@ const CORRECT: &[&str] = &[
 
 /// A part of these fails, with this exit code. A plain shell goes on to print `lost`.
 const FAILING: &[(&str, i32)] = &[
+    (
+        "{ echo all; until [ -e done ]; do :; done; sleep 0.1; exit 3; } | cp /dev/null done || exit 9\necho lost",
+        9,
+    ),
     ("query() {\n  broken > /dev/null\n  echo all\n}\nexport SQL=\"$(query)\"\necho lost", 1),
     ("broken | gzip > backup.gz; echo lost", 3),
     ("broken | gzip > backup.gz && echo lost", 3),
@@ -125,6 +133,13 @@ fn scripts_stop_where_a_part_has_failed() {
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+#[test]
+fn function_that_fails_inside_an_argument_still_prints_all_of_it() {
+    let script = "oldest() {\n  grep absent log\n  echo r1\n}\necho \"delete releases/$(oldest)\"\necho lost";
+    let [host, _] = Host::with_short_and_long_output();
+    assert_eq!(host.differences(script, &(Some(1), "delete releases/r1\n".into())), [""; 0]);
 }
 
 /// The exit code and stdout.

@@ -13,11 +13,12 @@ use super::syntax::Dialect;
 /// How a compiled command without `shell` chooses its shell. The checks that follow it are replaced.
 const COMPILED_SHELL: &str = "raftsman_shell=/bin/sh\n";
 /// Names the line at which `-e` stops. Its text is left out, because it can hold a password. A function that fails in a watched
-/// substitution, where `-e` is off, stops the main shell with a signal that is otherwise ignored.
+/// substitution, where `-e` is off, stops the main shell with a signal that is otherwise ignored. The function itself continues,
+/// because the command that gets its output still runs, and must not get only a part of it.
 const NAME_FAILED_LINE: &str = concat!(
     r#"set -E; trap 'exit 1' URG; trap 'raftsman_code=$?; raftsman_text="line $LINENO failed with exit code $raftsman_code"; "#,
     r#"case $BASH_SUBSHELL:$-:$raftsman_code in (0:*e*) echo "$raftsman_text" >&2;; (*e*|*:141) ;; ("${raftsman_subshell-}":*) "#,
-    r#"[ ${#FUNCNAME[@]} = "$raftsman_depth" ] || { echo "$raftsman_text" >&2; kill -s URG $$; exit $raftsman_code; }; esac' ERR; "#,
+    r#"[ ${#FUNCNAME[@]} = "$raftsman_depth" ] || { echo "$raftsman_text" >&2; kill -s URG $$; }; esac' ERR; "#,
 );
 /// Follows the shell's own check of a script that could not be parsed.
 const NOT_PARSED: &str = " || exit; echo 'cannot add the checks for failures to this script, whose syntax is unusual; \

@@ -22,8 +22,13 @@ pub(super) enum Dialect {
 pub(super) struct Syntax {
     /// The lists of every depth, also those in substitutions.
     pub(super) lists: Vec<List>,
-    /// The names of the functions that the script defines.
-    pub(super) functions: Vec<String>,
+    pub(super) functions: Vec<Function>,
+}
+
+#[derive(Debug)]
+pub(super) struct Function {
+    pub(super) name: String,
+    pub(super) span: Range<usize>,
 }
 
 /// An index into [`Syntax::lists`].
@@ -34,7 +39,7 @@ pub(super) type ListIndex = usize;
 pub(super) struct List {
     pub(super) pipelines: Vec<Pipeline>,
     pub(super) role: Role,
-    /// Whether it is the first list of a `$(…)`.
+    /// Whether it is the first list of a substitution.
     pub(super) is_substituted: bool,
 }
 
@@ -45,6 +50,8 @@ pub(super) enum Role {
     Condition,
     /// It ends with `&`.
     Background,
+    /// It is inside `<(…)` or `>(…)`.
+    Process,
 }
 
 #[derive(Debug)]
@@ -267,8 +274,9 @@ impl<'a> Parser<'a> {
             self.expect(")")?;
         }
         self.skip_lines()?;
-        self.syntax.functions.push(name);
-        Some(Command { span: start..self.deeper(Self::command)?.span.end, form: Form::Other, operator: None })
+        let span = start..self.deeper(Self::command)?.span.end;
+        self.syntax.functions.push(Function { name, span: span.clone() });
+        Some(Command { span, form: Form::Other, operator: None })
     }
 
     fn if_clause(&mut self) -> Option<Form> {
@@ -410,7 +418,7 @@ impl Parser<'_> {
             match self.rest() {
                 [b'<' | b'>', b'(', ..] => {
                     self.at += 1;
-                    self.deeper(Self::substitution)?;
+                    self.deeper(|parser| parser.substitution(Role::Process))?;
                 }
                 [b'?' | b'*' | b'+' | b'@' | b'!', b'(', ..] => {
                     self.at += 2;
@@ -479,7 +487,7 @@ impl Parser<'_> {
             return Some(());
         }
         if self.is_at("(") {
-            self.last_substitution = Some(self.substitution()?);
+            self.last_substitution = Some(self.substitution(Role::Statement)?);
         } else if self.take("[") {
             self.balanced(b'[', b']')?;
         } else if self.operator(&["{ ", "{\t", "{\n", "{|"]).is_some() {
@@ -498,10 +506,10 @@ impl Parser<'_> {
         Some(())
     }
 
-    fn substitution(&mut self) -> Option<Form> {
+    fn substitution(&mut self, role: Role) -> Option<Form> {
         let (start, outer_documents) = (self.offset(), std::mem::take(&mut self.documents));
         self.take("(");
-        let body = self.lists_until(")", Role::Statement)?;
+        let body = self.lists_until(")", role)?;
         self.documents.splice(..0, outer_documents);
         body.iter().take(1).for_each(|first| self.syntax.lists[*first].is_substituted = true);
         Some(Form::Capture { span: start..self.offset(), body })

@@ -94,7 +94,12 @@ fn edit_repeats_nothing_without_a_new_time_or_a_confirmation() {
     check(&dev, "apply --allow-repeat=migrat", &two, (2, "no job with that name"));
     check(&dev, "apply --allow-repeat=other,migrate", &two, (0, "2 created"));
     dev.ok("job wait migrate");
-    check(&dev, "apply", &file.replace("command:", "trigger_time: '2091-01-01T00:00:00Z', command:"), (0, "1 created"));
+    check(
+        &dev,
+        "apply",
+        &file.replace("command:", "trigger_time: '2091-01-01T00:00:00Z', command:"),
+        (0, "1 created"),
+    );
 
     let schedule =
         "set: s\ndefaults: {dir: /tmp}\njobs:\n- {name: nightly, cron: '0 3 1 1 *', command: 'true'}";
