@@ -7,11 +7,13 @@ import type { Logger } from "../logger.js";
 import type { WorkerOptions } from "../worker/worker.js";
 
 /** The settings of a `RaftsmanModule`. The connection applies to the client and to all workers. */
-export interface RaftsmanOptions extends ConnectionOptions, Pick<ClientOptions, "outbox"> {
+export interface RaftsmanOptions extends ConnectionOptions {
   /** The node group of the definitions that name none. Defaults to `default`. */
   nodeGroup?: string;
   /** Defaults to the application's Nest logger. */
   logger?: Logger;
+  /** Inserts a row into the table `raftsman_outbox`, for a submit that has a `transaction`. */
+  outbox?: ClientOptions["outbox"];
   /** Further settings of the client, such as its middleware. */
   client?: Omit<ClientOptions, "nodeGroup" | "outbox">;
   /** Further settings of every worker. */
