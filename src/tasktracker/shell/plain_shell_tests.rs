@@ -84,10 +84,7 @@ const CORRECT: &[&str] = &[
 
 /// A part of these fails, with this exit code. A plain shell goes on to print `lost`.
 const FAILING: &[(&str, i32)] = &[
-    (
-        "{ echo all; until [ -e done ]; do :; done; sleep 0.1; exit 3; } | cp /dev/null done || exit 9\necho lost",
-        9,
-    ),
+    ("{ until [ -e done ]; do :; done; sleep 0.1; exit 3; } | cp /dev/null done || exit 9\necho lost", 9),
     ("query() {\n  broken > /dev/null\n  echo all\n}\nexport SQL=\"$(query)\"\necho lost", 1),
     ("broken | gzip > backup.gz; echo lost", 3),
     ("broken | gzip > backup.gz && echo lost", 3),
