@@ -26,9 +26,7 @@ use crate::rest::transcoding::read_job;
 use crate::services::job::{service, shared_batch, submit};
 
 pub use crate::rest::transcoding::BODY_BYTES_MAX;
-
-/// The name under which the gRPC health service reports whether this node drains its outboxes, or could as the leader.
-pub const HEALTH_SERVICE: &str = "raftsman.outbox";
+pub use crate::services::grpc_health::OUTBOX_SERVICE as HEALTH_SERVICE;
 
 /// Submits the rows of one outbox during one term. It fails once that term has ended, so rows that were read in one term are
 /// never submitted in another.

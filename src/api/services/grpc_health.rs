@@ -14,7 +14,6 @@ use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use crate::common::readiness;
-use crate::outbox::HEALTH_SERVICE;
 
 /// The empty name stands for the whole node. The others are the services that need a leader.
 const SERVICES: [&str; 6] = [
@@ -25,6 +24,8 @@ const SERVICES: [&str; 6] = [
     "raftsman.v1.TaskTrackerService",
     "raftsman.v1.WorkflowService",
 ];
+/// The name under which this service reports whether this node drains its outboxes, or could as the leader.
+pub const OUTBOX_SERVICE: &str = "raftsman.outbox";
 /// Readiness is also polled, because no event signals that the node has fallen too far behind.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -50,7 +51,7 @@ impl Health for Readiness {
         &self,
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
-        if request.get_ref().service == HEALTH_SERVICE {
+        if request.get_ref().service == OUTBOX_SERVICE {
             return to_response(outbox_status(&self.tracker)).map(Response::new);
         }
         check_service_name(request.get_ref())?;

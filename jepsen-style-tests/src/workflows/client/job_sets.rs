@@ -43,6 +43,8 @@ impl WorkflowClient {
         };
         let jobs = definitions.iter().map(|definition| pb::JobDefinition {
             job: Some(set_member(set, definition)),
+            // Its edits are meant to start it again after it has ended.
+            allow_repeat: definition.member == Member::Counted,
             ..Default::default()
         });
         let request =
