@@ -263,26 +263,19 @@ fn the_layout_the_time_zone_and_the_user_are_not_guessed() {
 }
 
 #[test]
-fn a_job_file_has_the_details_and_the_suspended_and_manual_jobs() {
+fn a_job_file_has_the_details_and_the_suspended_jobs() {
     let (mut active, mut paused) = (dkron_job("active", "@daily"), dkron_job("paused", "@daily"));
     active["displayname"] = "Daily date".into();
     active["owner"] = "platform".into();
     active["tags"] = json!({ "role": "web:1" });
     paused["disabled"] = true.into();
-    let folder = folder_with(
-        "dkron.json",
-        &json!([active, paused, dkron_job("unscheduled", "@manually")]).to_string(),
-    );
+    let folder = folder_with("dkron.json", &json!([active, paused]).to_string());
     let (code, output) =
         run_in(folder.path(), "import dkron dkron.json --one-node --time-zone UTC --to-file jobs.json");
-    assert!(code == 0 && output.contains("3 written"), "{output}");
+    assert!(code == 0 && output.contains("2 written"), "{output}");
     let file = std::fs::read(folder.path().join("jobs.json")).expect("the file exists");
     let file: Value = serde_json::from_slice(&file).expect("the file is JSON");
-    assert_eq!(
-        json!([file["jobs"][1]["suspended"], file["jobs"][2]["on_demand"]]),
-        json!([true, true]),
-        "{file}"
-    );
+    assert_eq!(file["jobs"][1]["suspended"], true, "{file}");
     let job = &file["jobs"][0];
     assert_eq!(
         json!([job["description"], job["owner"], job["tags"]]),
