@@ -250,8 +250,9 @@ impl Sandbox {
 
     /// Submits the jobs that the examples refer to by task id. Jobs that are still active are not changed.
     fn submit_named_jobs(&self) {
-        let submit =
-            |task: &str, more: &str| format!("raftsman job submit sh --payload true --task-id {task} {more}");
+        let submit = |task: &str, more: &str| {
+            format!("raftsman job submit sh --payload true --on-conflict ignore --task-id {task} {more}")
+        };
         let lines = [
             submit("nightly", "-g reports --cron '0 0 2 * * ?'"),
             submit("nightly", "--cron '0 0 2 * * ?'"),
