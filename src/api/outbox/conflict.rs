@@ -52,7 +52,7 @@ impl Merge {
         let difference = match self {
             _ if active.spec.kind != job.kind => "another kind",
             Merge::SameWork { .. } if !has_same_input(&active.spec, job) => "another payload or other params",
-            Merge::SameWork { has_delay } if has_other_schedule(&active.spec, (job, has_delay), now) => {
+            Merge::SameWork { has_delay } if has_other_schedule(&active.spec, job, has_delay, now) => {
                 "another schedule"
             }
             _ => return Ok(Verdict::Submitted),

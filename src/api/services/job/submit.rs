@@ -64,8 +64,7 @@ pub(crate) async fn submit(
             (SubmitReply::Rejected, Err(violations)) => result = rejected_job(violations),
             (_, Ok(spec)) if result.refusal.is_none() => {
                 if let SubmitReply::Exists(job) = reply {
-                    describe_existing(tracker, (&done, *job), (&spec, delayed[position]), &mut result)
-                        .await?;
+                    describe_existing(tracker, (&done, *job), &spec, delayed[position], &mut result).await?;
                 }
                 let unplanned = || Plan { items: Vec::new(), warnings: spec.warnings(None) };
                 result.plan = plan_field(
@@ -121,7 +120,8 @@ fn check_mistakes(tracker: &dyn Backend, spec: &JobSpec) -> Result<(), Vec<Field
 async fn describe_existing(
     tracker: &dyn Backend,
     (done, job): (&Committed, JobId),
-    (submitted, has_delay): (&JobSpec, bool),
+    submitted: &JobSpec,
+    has_delay: bool,
     result: &mut pb::SubmitResult,
 ) -> Result<(), Status> {
     let row = read_after_entry(tracker, done.index, |machine| machine.tables().job(job)).await?;
@@ -129,7 +129,7 @@ async fn describe_existing(
         result.existing_kind = row.spec.kind.to_string();
         result.has_other_payload = !is_same_payload(&row.spec.payload, &submitted.payload)
             || row.spec.extension.workflow != submitted.extension.workflow;
-        result.has_other_schedule = has_other_schedule(&row.spec, (submitted, has_delay), tracker.now());
+        result.has_other_schedule = has_other_schedule(&row.spec, submitted, has_delay, tracker.now());
     }
     Ok(())
 }
@@ -141,7 +141,8 @@ pub(crate) fn has_delay(job: &pb::Job) -> bool {
 /// A delay gives another time at each submit, so it matches any trigger time.
 pub(crate) fn has_other_schedule(
     stored: &JobSpec,
-    (submitted, has_delay): (&JobSpec, bool),
+    submitted: &JobSpec,
+    has_delay: bool,
     now: Timestamp,
 ) -> bool {
     !(has_delay && stored.job_type() == submitted.job_type())

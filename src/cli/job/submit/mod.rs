@@ -74,7 +74,7 @@ impl Submit {
         if let Some(rejection) = result.refusal {
             return Err(parse_error(rejection));
         }
-        check_existing(&result, &task_id, (&kind, accepts_existing))?;
+        check_existing(&result, &task_id, &kind, accepts_existing)?;
         print_warnings(result.plan.as_ref());
         let outcome = enum_name(result.outcome().as_str_name(), "SUBMIT_OUTCOME_");
         explain_outcome(&result.job_id, &task_id, schedule.as_ref(), outcome);
@@ -99,7 +99,8 @@ impl Submit {
 fn check_existing(
     result: &pb::SubmitResult,
     task_id: &str,
-    (kind, accepts_existing): (&str, bool),
+    kind: &str,
+    accepts_existing: bool,
 ) -> CommandResult {
     let accept = ", or with `--on-conflict ignore` to accept that job";
     let (difference, remedy) = if !result.existing_kind.is_empty() && result.existing_kind != kind {
